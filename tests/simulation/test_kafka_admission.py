@@ -6,6 +6,7 @@ import pytest
 
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.apis.produce import PRODUCE
+from anel.errors import Overloaded
 from anel.limits import ADMISSION_WINDOW_MIN
 from anel.simulation.checkers.kafka import SOURCE
 from tests.kit.kafka import batch, request_frame
@@ -94,3 +95,29 @@ def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
 
     Scenario(scenario, monkeypatch).run()
     assert seen == [stored]
+
+
+def test_a_connection_that_the_node_closes_holds_no_batch_while_it_waits(monkeypatch):
+    seen = []
+
+    async def scenario(run):
+        await run.wire.call(PRODUCE, produce(1), run.tries, [])
+        door = run.wire._doors[run.ring.machines[0].env]
+        (admission,) = door.admissions
+        admission.enter(10 * ADMISSION_WINDOW_MIN)
+        connection = SimpleNamespace(
+            client="h:1",
+            write=len,
+            close=bool,
+            before_logout=bool,
+            pause_if_away=bool,
+            has_client_left=bool,
+        )
+        session = door.session(connection)
+        session.receive(request_frame(PRODUCE, PRODUCE.usual_version, produce(1)))
+        session.give_up(Overloaded("the client buffers are full"))
+        session.closed()
+        seen.extend((admission.waiting, session.unfinished_bytes))
+
+    Scenario(scenario, monkeypatch).run()
+    assert seen == [1, 0]

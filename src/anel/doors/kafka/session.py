@@ -135,6 +135,8 @@ class KafkaSession(PacedSession):
     def closed(self) -> None:
         self._is_hung_up, self._is_held = not self.is_over, False
         super().closed()
+        if not self._is_hung_up:  # The admission's queue may keep this session for long.
+            self._input.clear()
         self._broker.fetch_sessions.close(self._client)
         for slot in list(self._slots):
             if slot.call is not None:
