@@ -44,6 +44,7 @@ def open_door(host: AwsHost) -> OpenDoor:
     broker = Broker(ring)
     directory = Directory(host.backend, host.config.functions)
     objects = ObjectStore(host.backend, host.draw)
+    objects.parts.fit_downloads_to(host.config.limits.client_buffer_bytes)
     services: dict[str, Service] = {
         "DynamoDB_20120810": DynamoDb(ring),
         "DynamoDBStreams_20120810": DynamoDb(ring, streams.OPERATIONS),

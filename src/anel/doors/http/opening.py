@@ -33,6 +33,7 @@ class HttpHost(InspectedHost, Protocol):
 
 def open_door(host: HttpHost) -> OpenDoor:
     """Create a node's HTTP door."""
+    host.admin.files.fit_downloads_to(host.config.limits.client_buffer_bytes)
     entrance = Entrance(host.backend)
     door = StatusDoor(
         host.admin,

@@ -55,6 +55,7 @@ class Tracker:
     def __init__(self, store: FileStore) -> None:
         self._store = store
         self.objects = ObjectStore(store.backend, store.draw)
+        self.objects.parts.whole_downloads_max = store.whole_downloads_max
 
     async def announce(self, request: Request) -> Response:
         fields = _fields_of(request.raw_query)

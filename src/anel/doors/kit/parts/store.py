@@ -51,6 +51,7 @@ from anel.files.rows import (
 )
 from anel.flow import gather
 from anel.limits import (
+    CLIENT_BUFFER_BYTES_MAX,
     CLOCK_DRIFT_MS_MAX,
     FILE_CACHE_BYTES,
     FILE_CROWDED_CACHE_BYTES,
@@ -100,6 +101,7 @@ class PartStore:
     Attributes:
         draw: Returns random bytes.
         large_downloads: The readers that are sending more than one piece to a client.
+        whole_downloads_max: So many of those are sent whole parts.
         lease_ms: For how long after a version's last write a new reference to it may be committed.
         shares_equal_parts: A part's key is its SHA-256, not a `stamped_key`. That stores equal
             parts once, and costs a second scan for each batch of a sweep.
@@ -115,6 +117,7 @@ class PartStore:
         self.ring = Ring(backend)
         self.draw = draw
         self.large_downloads: dict[object, None] = {}
+        self.whole_downloads_max = FILE_WHOLE_DOWNLOADS_MAX
         self._recent: OrderedDict[bytes, bytes] = OrderedDict()
         self._recent_bytes = 0
         self._readers: dict[bytes, list[Callable[[bytes | AnelError], None]]] = {}
@@ -127,7 +130,12 @@ class PartStore:
     @property
     def is_crowded(self) -> bool:
         """Whether there are too many downloads to send whole parts to each."""
-        return len(self.large_downloads) > FILE_WHOLE_DOWNLOADS_MAX
+        return len(self.large_downloads) > self.whole_downloads_max
+
+    def fit_downloads_to(self, buffer_bytes: int) -> None:
+        """Send whole parts to fewer downloads if `limits.client_buffer_bytes` is below its default."""
+        share = FILE_WHOLE_DOWNLOADS_MAX * buffer_bytes // CLIENT_BUFFER_BYTES_MAX
+        self.whole_downloads_max = min(share, FILE_WHOLE_DOWNLOADS_MAX)
 
     def table(self, name: str) -> Table | None:
         """Return one of the keyspace's tables, or None if nothing was ever stored."""
