@@ -4,7 +4,7 @@ import pytest
 
 from anel.internode.messages import MessageType
 from anel.raft.election import HEARTBEAT_MS
-from anel.raft.standby import HEDGE_MS
+from anel.raft.leading.standby import HEDGE_MS
 from anel.simulation.world import MS, Weather
 from tests.kit.groups import GroupRing
 
