@@ -1,4 +1,8 @@
-"""Under test: in which order writes return from each wait at a leader, and that none is left behind."""
+"""Under test: in which order writes return from each wait at a leader, and that none is left behind.
+
+To notice a changed order, compare `World.digest` of the same seeds before and after. A single node
+sends no messages, so its digest shows nothing.
+"""
 
 import pytest
 
