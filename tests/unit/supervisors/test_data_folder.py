@@ -213,8 +213,9 @@ def test_another_users_ring_is_seen_to_run() -> None:
             folder.unlock()
 
 
-def test_a_ring_file_of_format_1_opens_and_gets_the_current_format(tmp_path: Path) -> None:
+@pytest.mark.parametrize("older", [1, 2])
+def test_an_older_ring_file_opens_and_gets_the_current_format(tmp_path, older):
     folder, options = DataFolder(str(tmp_path)), UpOptions()
-    folder.write(make_ring(folder, options) | {"format": 1})
+    folder.write(make_ring(folder, options) | {"format": older})
     place(folder, make_ring(folder, options), 0, options)
-    assert json.loads(folder.ring_file.read_text())["format"] == 2
+    assert json.loads(folder.ring_file.read_text())["format"] == 3
