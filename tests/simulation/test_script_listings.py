@@ -8,10 +8,13 @@ from anel.config import Resp
 from anel.data.mutation import PARTITION_DELETION, Deletion, encode_deletion, one_row
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived import key_listings
-from anel.doors.resp.layout import place
+from anel.doors.resp.layout import place, string_row
 from anel.doors.resp.programs import all_keys, whole_database
+from anel.doors.resp.programs.execution import Execution
+from anel.doors.resp.programs.payload import RAN, SCRIPT
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.programs.partitions import Partitions
+from anel.programs.rows import TooLongError
 from anel.programs.transactions.steps import Finish
 from anel.runtime.host.languages import teach_scripts
 from tests.kit.redis_doors import Doors
@@ -203,6 +206,46 @@ def test_a_script_may_use_more_patterns_than_its_leader_keeps_listings(monkeypat
     assert Ring().begin(1, ["EVAL", text, 0]).reply(40_000) == ["1", "11", "1"]
     monkeypatch.setattr(key_listings, "RESP_SCRIPT_KEYS_MAX", 8)
     assert "patterns: split it" in str(Ring().ask(1, ["EVAL", text, 0]))
+
+
+# ---------------------------------------------------------------------- in batches
+
+
+def store_in_the_future(ring, key, value):
+    stamp, (prefix, suffix) = ring.node(0).clock.now() + 10**9, place(REDIS_TABLE_ID, key)
+    for index in range(3):
+        ring.groups(index).store.apply(one_row(stamp, prefix, suffix, string_row(value, stamp)))
+
+
+@pytest.mark.parametrize("ending", ["GET long", "SUNIONSTORE copy large"])
+def test_a_batch_that_ends_before_its_script_overwrites_a_row_from_the_future(ending):
+    ring = Ring()
+    ring.ask(1, ["SET", "long", "x" * 100_000], ["SADD", "large", *range(5_000)])
+    store_in_the_future(ring, b"n", b"5")
+    assert ring.pipe(1, "INCR n", ending, ["EVAL", "return 1", 0]).replies()[0] == "6"
+    assert ring.ask(0, "GET n") == "6"
+
+
+def test_a_batch_that_ends_in_its_second_run_commits_no_listing_without_a_hold(monkeypatch):
+    def run(execution, words):
+        if [each[0] for each in execution.payload.commands] == [RAN, b"incr", SCRIPT]:
+            events.append("ends")
+            raise TooLongError
+        return real_run(execution, words)
+
+    def hold(rows, keys):
+        real_hold(rows, keys)
+        if not events:  # It spoils the second script's run.
+            store_in_the_future(ring, b"m", b"repaired")
+        events.append("holds")
+
+    ring, events, real_run, real_hold = Ring(), [], Execution._run, Partitions.hold_keys
+    scripts = ["EVAL", TAKE_NUMBER, 0, "a"], ["EVAL", "return redis.call('GET', 'm')", 1, "m"]
+    ring.ask(1, *scripts)
+    monkeypatch.setattr(Execution, "_run", run)
+    monkeypatch.setattr(Partitions, "hold_keys", hold)
+    assert ring.pipe(1, scripts[0], "INCR n", scripts[1]).replies() == ["1", "1", "repaired"]
+    assert "holds" in events[events.index("ends") :]
 
 
 # ---------------------------------------------------------------------- a storm

@@ -35,8 +35,9 @@ def execute_batch(execution: Execution, on_script: Callable[[Execution], None]) 
         try:
             if execution.advance():
                 on_script(execution)
-            _drop_large_reads(execution)
-            return execution.outcome()
+            if not execution.is_speculative:  # Otherwise it has ended before its script.
+                _drop_large_reads(execution)
+                return execution.outcome()
         except endings as ending:
             if isinstance(ending, TooLongError):  # In slices, it would hold all commands' keys.
                 assert isinstance(execution.rows, Rows)

@@ -183,10 +183,10 @@ def _execute(
         and not isinstance(rows, FetchedRows)  # Those are read anew for each run.
         and decoded.kind is not Kind.VERSIONS
     ):
-        rows = reads = ReadSet(rows)
+        reads = ReadSet(rows)
     try:
         return execute(
-            Execution(decoded, rows, moment, give_notice),
+            Execution(decoded, rows, moment, give_notice, reads),
             partial(_on_script, run, reads, due_ms),
         )
     except QuestionsError as asked:
