@@ -146,6 +146,31 @@ def test_all_commands_on_the_whole_database_see_the_changes_before_them(monkeypa
     ]
 
 
+@pytest.mark.parametrize(
+    ("command", "call"),
+    [
+        ("SET k v PX 90000", "'PTTL', 'k'"),
+        ("XADD k * a 1", "'XADD', 'k', '*', 'a', 2"),
+        ("SPOP set", "'SMEMBERS', 'set'"),
+    ],
+)
+def test_a_script_that_lists_keys_may_follow_a_command_that_uses_time_or_chance(command, call):
+    ring = Ring()
+    ring.ask(1, ["SADD", "set", *range(500)])
+    script = ["EVAL", f"redis.call({call}) return #redis.call('KEYS', 'other*')", 0]
+    assert ring.pipe(1, "MULTI", command, script, "EXEC").reply()[1] == "20"
+    assert ring.pipe(1, command, script).reply() == "20"
+
+
+def test_a_transaction_does_not_count_a_key_that_has_expired_during_its_script(monkeypatch):
+    ring, script = Ring(), ["EVAL", COUNT, 0, "none*"]
+    ring.ask(1, "MULTI", script, "DBSIZE", "EXEC")
+    monkeypatch.setattr(SlowInterpreters, "run_ms", 1_000)
+    counter = ring.begin(1, "MULTI", script, "DBSIZE", "EXEC", settle_ms=400)
+    assert ring.ask(2, "SET brief 1 PX 100") == "OK"
+    assert counter.reply() == ["0", "20"]
+
+
 def test_a_key_that_cql_has_deleted_by_its_partition_is_not_listed():
     ring = Ring()
     stamp, (prefix, _) = ring.node(0).clock.now(), place(REDIS_TABLE_ID, b"other0")
@@ -246,6 +271,13 @@ def test_a_batch_that_ends_in_its_second_run_commits_no_listing_without_a_hold(m
     monkeypatch.setattr(Partitions, "hold_keys", hold)
     assert ring.pipe(1, scripts[0], "INCR n", scripts[1]).replies() == ["1", "1", "repaired"]
     assert "holds" in events[events.index("ends") :]
+
+
+def test_a_script_whose_runs_are_all_spoiled_fails_no_other_command_of_its_pipeline():
+    ring, script = Ring(), ["EVAL", "redis.call('PTTL', 'k') return redis.call('GET', 'm')", 0]
+    store_in_the_future(ring, b"m", b"5")
+    ring.ask(1, script)
+    assert ring.pipe(1, "SET k v PX 90000", script, "INCR n").replies() == ["OK", "5", "1"]
 
 
 # ---------------------------------------------------------------------- a storm

@@ -50,7 +50,7 @@ from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_SHARING_MS
 from anel.programs.partitions import Partitions
 from anel.programs.program import Moment, Outcome, Prepared, StoppedAtExpiryError, UnreadyError
 from anel.programs.read_set import ReadSet, Reread
-from anel.programs.rows import Rows, TooEarlyError
+from anel.programs.rows import Rows, TooEarlyError, TooLongError
 
 _RUNS_MAX = 10  # Expiry, and writes that bypass programs such as a repair's, can force a rerun.
 _SLOW_RUN_COST = 4  # A slow run that an expiry spoils counts as so many, which allows three.
@@ -81,15 +81,13 @@ class Speculated(_Ran):
     execution: Execution
     reads: ReadSet
 
-    def outcome_on(self, rows: Rows, moment: Moment) -> Outcome | None:
-        """Return the speculative run's outcome as of `moment`, or None if what it read has changed.
+    def validate(self, rows: Rows) -> dict[int, int] | None:
+        """Return the new timestamps of the rows that it has read, or None if more has changed.
 
         Raises:
-            UnsureError: A key that it used has since expired by some clocks only.
             UnreadyError: A script must run again, because one that saw a later TIME may have
                 committed first.
         """
-        view = self.execution.view
         rereads = self.reads.read_again(rows)
         restamped = None if rereads is None else _restamped(rereads, rows)
         if restamped is None and self.reads.is_whole:
@@ -97,7 +95,18 @@ class Speculated(_Ran):
             for at, words in enumerate(payload.commands):
                 if words[0] == RAN and run_in(words).reads_clock:
                     raise run_again(payload, at)
-        if restamped is None or view.has_listed or (restamped and view.reads_stamps):
+        return restamped
+
+    def outcome_on(
+        self, rows: Rows, moment: Moment, restamped: dict[int, int]
+    ) -> Outcome | None:
+        """Return the validated run's outcome as of `moment`, or None if it must be replayed.
+
+        Raises:
+            UnsureError: A key that it used has since expired by some clocks only.
+        """
+        view = self.execution.view
+        if view.has_listed or (restamped and view.reads_stamps):
             return None
         if view.forgotten_to != moment.forgotten_to or not view.expires_alike(moment):
             return None
@@ -159,11 +168,17 @@ def run_commands(
         _execute(
             run, give_notice, payload, rows, moment._replace(now_ms=due_ms, skew_ms=0), due_ms
         )
-    if isinstance(payload, Speculated) and isinstance(rows, Rows) and not moment.is_full:
-        kept = payload.outcome_on(rows, moment)
-        if kept is not None:
+    ran_at = None
+    if (
+        isinstance(payload, Speculated)
+        and isinstance(rows, Rows)
+        and not moment.is_full
+        and (restamped := payload.validate(rows)) is not None
+    ):
+        if (kept := payload.outcome_on(rows, moment, restamped)) is not None:
             return kept
-    return _execute(run, give_notice, payload, rows, moment, 0)
+        ran_at = payload.execution.moment
+    return _execute(run, give_notice, payload, rows, moment, 0, ran_at)
 
 
 def _execute(
@@ -173,6 +188,7 @@ def _execute(
     rows: Mapping[bytes, bytes],
     moment: Moment,
     due_ms: int,
+    ran_at: Moment | None = None,
 ) -> Outcome:
     decoded = read(payload, rows)
     reads = None
@@ -184,11 +200,12 @@ def _execute(
         and decoded.kind is not Kind.VERSIONS
     ):
         reads = ReadSet(rows)
+    execution = Execution(decoded, rows, moment, give_notice, reads)
+    if ran_at is not None:
+        # With another time or seed, a command such as XADD or SPOP would spoil each run of a script.
+        execution.view.now_ms, execution.view.chance = ran_at.now_ms, ran_at.timestamp
     try:
-        return execute(
-            Execution(decoded, rows, moment, give_notice, reads),
-            partial(_on_script, run, reads, due_ms),
-        )
+        return execute(execution, partial(_on_script, run, reads, due_ms))
     except QuestionsError as asked:
         if LISTING_QUESTION in asked.args:
             return Outcome(STILL_LISTING)
@@ -200,7 +217,12 @@ def _on_script(
 ) -> None:
     if not _replay_runs(execution):
         return
-    if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
+    payload = execution.payload
+    if script_in(payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
+        if (
+            payload.kind is Kind.BATCH
+        ):  # It ends here, so that the script fails no other command.
+            raise TooLongError
         raise Overloaded(
             "other clients changed the script's keys, or they expired, in each of its runs: retry"
         )
