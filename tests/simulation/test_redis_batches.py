@@ -201,6 +201,34 @@ def test_a_transaction_gets_the_fencing_token_of_a_lock_that_its_batch_renews(ri
     assert 2 in sizes
 
 
+@pytest.mark.parametrize("through", [0, 1])
+@pytest.mark.parametrize(
+    "publishing",
+    [
+        ["MULTI", "SET k 1", "PUBLISH news x", "EXEC"],
+        [["EVAL", redis_logs.ANNOUNCE, 1, "k", "news"]],
+    ],
+)
+def test_other_writes_stop_waiting_for_messages_while_a_link_is_cut(
+    ring, sizes, through, publishing
+):
+    def is_passed():
+        ring.pipe(through, "INCR first")
+        publisher = ring.pipe(through, *publishing)
+        ring.pipe(through, "INCR other").reply()
+        is_answered = publisher.is_answered
+        assert isinstance(publisher.reply(), list)
+        return not is_answered
+
+    ring.ask(through, *publishing)
+    ring.loses = lambda source, peer, _: {source, peer} == {0, 2}
+    assert [is_passed() for _ in range(3)] == [False, True, True]
+    ring.loses = nothing
+    ring.world.run(15_000)
+    is_passed()
+    assert sizes[-1] == 2
+
+
 def test_a_revoked_role_does_not_get_through_with_the_requests_of_another(ring):
     class Guard:
         def may_cancel(self):
