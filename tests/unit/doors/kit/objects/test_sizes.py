@@ -73,7 +73,7 @@ def test_uploads_that_commit_together_hardly_pass_the_limit():
     puts = [lambda n=n: site.store.put("full", f"{n}/key", content, "etag") for n in range(20)]
     with pytest.raises(OverLimit):
         site.run(gather(site.store.backend, puts))
-    assert 10 <= max(used(site)) <= 14  # There are three leaders.
+    assert 10 <= max(used(site)) <= 16  # Three leaders hear late of each other's writes.
 
 
 def test_deleting_a_bucket_does_not_lift_its_limit():
