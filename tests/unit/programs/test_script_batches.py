@@ -13,8 +13,10 @@ class Leader:
 
     def __init__(self, first, *waiting):
         self.time_ms = 0
-        self.running, self.drafted, self.released = {}, [], []
-        self.batches = ScriptBatches(self, lambda *requests: self.released.append(requests))
+        self.running, self.drafted, self.released, self.committed = {}, [], [], []
+        self.batches = ScriptBatches(
+            self, lambda *requests: self.released.append(requests), self.committed.append
+        )
         self.batches.begin(SCOPE, first, self.slow_work_of(first), self)
         assert all(self.batches.hold(SCOPE, request) for request in waiting)
 

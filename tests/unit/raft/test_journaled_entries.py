@@ -3,6 +3,7 @@
 from anel.internode.messages import MessageType
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.simulation.checkers.sequential import Add
+from anel.simulation.world import Weather
 from tests.kit.groups import WAIT_MS
 from tests.kit.redis_doors import Doors
 from tests.simulation.scenarios.bugs.of_journal import hang_database, with_open_journals
@@ -28,6 +29,8 @@ def test_a_clock_that_was_set_back_passes_an_entry_above_its_ceiling(monkeypatch
 
 def test_a_leader_that_hears_only_journals_steps_down():
     town = with_open_journals()
+    # A follower that gets entries out of order rejects them, and then needs the leader's help.
+    town.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)
     town.loses = lambda _, peer, message: peer == 0 and not is_from_a_journal(message)
     for _ in range(2 * ELECTION_TIMEOUT_MS_MAX // 20):
         if 0 not in town.leaders():

@@ -13,6 +13,8 @@ from anel.simulation.world import Weather
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
+# A follower that gets entries out of order is sent no more until its disk has answered.
+IN_ORDER = Weather(delay_ms_min=0.5, delay_ms_max=0.5)
 BIG = 20_000
 
 
@@ -65,8 +67,7 @@ def test_a_disk_that_cannot_keep_up_is_tried_now_and_then() -> None:
 def test_what_waits_for_a_disk_is_bounded_and_comes_later() -> None:
     town = GroupRing()
     town.add(0)
-    # A follower that gets entries out of order is sent no more until its disk has answered.
-    town.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)
+    town.world.weather = IN_ORDER
     store = slow_disk(town, 2)
     write(town, 3 * WAITING_BYTES_MAX // BIG, BIG)
     journal = town.member(2).host.batch
@@ -85,6 +86,7 @@ def test_what_waits_for_a_disk_is_bounded_and_comes_later() -> None:
 def test_entries_on_one_key_that_wait_for_a_disk_are_bounded() -> None:
     town = GroupRing()
     town.add(0)
+    town.world.weather = IN_ORDER
     slow_disk(town, 2)
     for _ in range(2 * WAITING_BYTES_MAX // BIG):
         town.run(0, b"set", town.partition.tag, b"x" * BIG)

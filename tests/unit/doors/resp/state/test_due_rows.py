@@ -7,6 +7,7 @@ import pytest
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import element_of
 from anel.doors.resp.state import key_counts
+from anel.simulation.world import Weather
 from anel.storage.summary import after
 from bench.counting import Lines
 from tests.kit.redis_doors import Doors
@@ -114,6 +115,8 @@ def test_restored_fields_expire_and_are_removed():
 
 def test_subscribers_and_caches_on_other_nodes_hear_of_each_change():
     ring = Ring()
+    # A node takes a notification that was overtaken for a lost one, and flushes its caches.
+    ring.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)
     ring.ask(0, "CONFIG SET notify-keyspace-events KA")
     listeners, caches = ([ring.connect(index) for index in range(3)] for _ in range(2))
     for listener in listeners:
@@ -139,9 +142,7 @@ def test_subscribers_and_caches_on_other_nodes_hear_of_each_change():
     for index, listener in enumerate(listeners):
         events = re.findall(rb":h\r\n\$\d+\r\n(\w+)", listener.take())
         assert sorted(events) == sorted(written + swept)
-        # The simulated links may reorder messages, so only a node's own events have an order.
-        if index == 0:
-            assert events[: len(written)] == written
+        assert events[: len(written)] == written
         if "expired_subkeys:2" in ring.ask(index, "INFO stats"):
             sweepers.append(index)
             assert events[len(written) :] == swept
