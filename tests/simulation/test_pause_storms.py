@@ -13,10 +13,14 @@ from anel.programs.callers import OVERDUE
 from anel.raft import groups
 from anel.runtime.net import listener
 from anel.runtime.net.held_input import HeldInput
+from tests.kit.kafka import batch, first_partition, on_partition, request_frame
 from tests.kit.streams.statements import Statements
+from tests.simulation.pairs.aws import json_call
+from tests.simulation.pairs.scenes.kafka import _APIS
+from tests.simulation.pairs.scenes.sqs import sns
 from tests.simulation.pause_storm import SAFE_TIMEOUT_MS, PauseStorm
 from tests.simulation.seeds import seeds
-from tests.simulation.tuned_ring import Wire, tuned_ring
+from tests.simulation.tuned_ring import Wire, kafka, tuned_ring
 
 pytestmark = pytest.mark.sim
 
@@ -109,15 +113,15 @@ def test_an_increment_that_has_slept_in_its_wait_for_new_groups_is_refused():
         assert answer.message == OVERDUE.text
 
 
-def _queue_behind_a_batch(ring, commands):
-    """Return clients of node 0, all but the first of which wait in its queue when it pauses."""
-    wires = [Wire(ring, 0, "resp") for _ in range(1 + len(commands))]
+def _queue_behind_a_batch(ring, door, first, requests):
+    """Return clients of node 0, whose requests wait behind `first` when it pauses."""
+    wires = [Wire(ring, 0, door) for _ in range(1 + len(requests))]
     for wire in wires:
-        assert wire.ask("DEL first") == b":0\r\n"
+        wire.ask(first)
     for server in ring.servers[1:]:
         server.pause()
-    for wire, command in zip(wires, ["INCR first", *commands], strict=True):
-        wire.send(command)
+    for wire, request in zip(wires, [first, *requests], strict=True):
+        wire.send(request)
         ring.run(10)
     ring.servers[0].pause()
     for server in ring.servers[1:]:
@@ -138,10 +142,90 @@ def _resume_timers_first(ring):
 )
 def test_a_write_that_has_waited_for_its_batch_through_a_pause_undoes_nothing(command):
     with tuned_ring() as ring:
-        leaves, stays = _queue_behind_a_batch(ring, [command, "INCR other"])
+        leaves, stays = _queue_behind_a_batch(
+            ring, "resp", "INCR first", [command, "INCR other"]
+        )
         leaves.close()
         witness = Wire(ring, 1, "resp")
         assert witness.ask("SET k 2") == b"+OK\r\n"
         _resume_timers_first(ring)
         ring.run(5_000)
         assert (witness.ask("GET k"), stays.heard) == (b"$1\r\n2\r\n", b":1\r\n")
+
+
+def _sqs(operation, queue="orders", **members):
+    url = f"http://localhost/000000000000/{queue}"
+    return json_call("sqs", "AmazonSQS", operation, QueueUrl=url, **members)[0]
+
+
+def test_a_purge_that_has_waited_for_its_batch_through_a_pause_deletes_nothing():
+    with tuned_ring() as ring:
+        witness = Wire(ring, 1, "aws")
+        witness.ask(_sqs("CreateQueue", QueueName="orders"))
+        first, chair = (_sqs("SendMessage", MessageBody=it) for it in ("a bed", "a chair"))
+        leaves, stays = _queue_behind_a_batch(ring, "aws", first, [_sqs("PurgeQueue"), chair])
+        leaves.close()
+        witness.ask(_sqs("SendMessage", MessageBody="a lamp"))
+        _resume_timers_first(ring)
+        ring.until(lambda: stays.heard)
+        received = witness.ask(_sqs("ReceiveMessage", MaxNumberOfMessages=10))
+        assert (b"a lamp" in received, b"a chair" in received) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("acks", "has_left", "stored"), [(1, True, 0), (0, True, 1), (1, False, 1)]
+)
+def test_a_record_that_has_waited_through_a_pause_is_dropped_only_if_its_client_gave_up(
+    acks, has_left, stored
+):
+    with tuned_ring() as ring:
+        witness, api = Wire(ring, 1, "kafka"), _APIS["Produce"]
+        topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
+        kafka(witness, "CreateTopics", topics=[topic], timeout_ms=5_000)
+        records = batch(b"a", time_ms=ring.servers[0].node.env.wall_ms())
+        request = {
+            "acks": 1,
+            "timeout_ms": 500,
+            "topics": on_partition("orders", records=records),
+        }
+        first, late = (
+            request_frame(api, api.usual_version, request | {"acks": it}) for it in (1, acks)
+        )
+        [producer] = _queue_behind_a_batch(ring, "kafka", first, [late])
+        if has_left:
+            producer.close()
+        before = first_partition(kafka(witness, "Produce", **request))["base_offset"]
+        _resume_timers_first(ring)
+        ring.run(5_000)
+        after = first_partition(kafka(witness, "Produce", **request))["base_offset"]
+        assert after - before - 1 == stored
+
+
+def test_a_publish_that_has_waited_for_its_round_through_a_pause_follows_no_later_one():
+    topic = "arn:aws:sns:us-east-1:000000000000:orders.fifo"
+
+    def publish(text):
+        ids = {"MessageGroupId": "all", "MessageDeduplicationId": text}
+        return sns("Publish", TopicArn=topic, Message=text, **ids)[0]
+
+    with tuned_ring() as ring:
+        witness, queue = Wire(ring, 1, "aws"), topic.replace("sns", "sqs")
+        witness.ask(
+            _sqs("CreateQueue", QueueName="orders.fifo", Attributes={"FifoQueue": "true"})
+        )
+        fifo = {"Attributes.entry.1.key": "FifoTopic", "Attributes.entry.1.value": "true"}
+        witness.ask(sns("CreateTopic", Name="orders.fifo", **fifo)[0])
+        witness.ask(sns("Subscribe", TopicArn=topic, Protocol="sqs", Endpoint=queue)[0])
+        first, leaves = Wire(ring, 0, "aws"), Wire(ring, 0, "aws")
+        first.ask(publish("a-bed"))
+        first.send(publish("a-desk"))
+        leaves.send(publish("a-chair"))
+        ring.run(3)
+        ring.servers[0].pause()
+        ring.run(SAFE_TIMEOUT_MS)
+        leaves.close()
+        witness.ask(publish("a-lamp"))
+        _resume_timers_first(ring)
+        ring.run(5_000)
+        received = witness.ask(_sqs("ReceiveMessage", "orders.fifo", MaxNumberOfMessages=10))
+        assert (b"a-lamp" in received, b"a-chair" in received) == (True, False)

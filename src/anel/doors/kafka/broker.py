@@ -106,6 +106,7 @@ class Client:
         principal: None until a client that must log in has done so.
         node_address: Where this client reaches the node, if not at its advertised address.
         before_logout: See `anel.doors.kit.door.Connection`; a client may log in again.
+        has_left: `Connection.has_client_left`.
         login: Takes the next message of a SASL exchange that is under way, and returns the reply.
         is_login_unframed: Those messages come without a request around them (SaslHandshake 0).
         must_close: The connection ends after the current response.
@@ -115,6 +116,7 @@ class Client:
     principal: Principal | None
     node_address: Address | None = None
     before_logout: Callable[[], None] = lambda: None
+    has_left: Callable[[], bool] = bool
     login: Callable[[bytes], Awaitable[bytes]] | None = None
     is_login_unframed: bool = False
     must_close: bool = False

@@ -90,7 +90,11 @@ class KafkaSession(PacedSession):
         self._connection = connection
         principal = broker.backend.logins.without_login("kafka")
         self._client = Client(
-            connection.client, principal, node_address, connection.before_logout
+            connection.client,
+            principal,
+            node_address,
+            connection.before_logout,
+            connection.has_client_left,
         )
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()

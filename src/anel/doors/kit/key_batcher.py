@@ -8,20 +8,23 @@
 A queue or a counter that many clients write is thus read, logged and written once for a whole
 batch. An idle key pays no delay. The requests on a key run in the order of their submission.
 
-Source: CORRECTNESS 19.
+Source: CORRECTNESS 13 and 19; docs/design/late-requests.md#what-each-door-does.
 """
 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from itertools import islice
+from itertools import chain, islice
 
 import msgspec
 
 from anel.coordinator.fault import fault
 from anel.coordinator.tracing import Trace, Tracer
+from anel.doors.kit.peer_calls import DoorCalls
 from anel.env import Callback
 from anel.errors import AnelError, Overloaded, RequestRefused, Timeout, Withdrawn
 from anel.limits import KEY_BATCH_BYTES_MAX, KEY_BATCH_REQUESTS_MAX
+from anel.pauses import Pause
+from anel.programs.callers import OVERDUE
 
 type BatchDone = Callable[[Sequence[bytes] | AnelError], None]
 """Receives the replies to the requests of a batch, in order, or one error for all of them.
@@ -42,13 +45,17 @@ class Request[P](msgspec.Struct):
         done: Receives the reply or an error.
         skip: Asked when the request leaves the queue. If it returns a reply, the request gets
             that reply and does not run; use it when the client may have gone.
+        has_client_left: Asked after a long pause of the node. If the client has left, the request
+            fails unsent, since it could undo what that client has done through another node.
     """
 
     payload: P
     size_bytes: int
     done: Callable[[bytes | AnelError], None]
     skip: Callable[[], bytes | None] | None = None
+    has_client_left: Callable[[], bool] = bool
     trace: Trace | None = None  # Set by the batcher if the request has to wait.
+    is_abandoned: bool = False  # Set by the batcher.
 
 
 class KeyBatcher[K: Hashable, P]:
@@ -67,6 +74,7 @@ class KeyBatcher[K: Hashable, P]:
         shed_message: The text of the `Overloaded` error for requests that are shed.
         tracer: The node's tracer. If it is given, a batch continues the trace of its first
             traced request.
+        calls: `Backend.door_calls`; only requests with `has_client_left` need it.
     """
 
     def __init__(
@@ -74,11 +82,16 @@ class KeyBatcher[K: Hashable, P]:
         post: Callable[[Callback], None],
         shed_message: str = "too many requests wait for this key: nothing was done",
         tracer: Tracer | None = None,
+        *,
+        calls: DoorCalls | None = None,
     ) -> None:
         self.tracer = tracer or Tracer(int)
         self.post = post
         self.shed_message = shed_message
         self.queues: dict[K, _KeyQueue[K, P]] = {}
+        self.calls = calls
+        if calls is not None:
+            calls.pauses.listeners.append(self._on_pause)
 
     def submit(self, key: K, request: Request[P], execute: Execute[K, P]) -> None:
         """Run a request now if its key is idle, or else in a later batch.
@@ -93,6 +106,12 @@ class KeyBatcher[K: Hashable, P]:
         else:
             request.trace = self.tracer.current
             queue.waiting.append(request)
+
+    def _on_pause(self, pause: Pause) -> None:
+        assert self.calls is not None
+        if pause.is_long and self.calls.count_peers():
+            for queue in self.queues.values():
+                queue.mark_abandoned()
 
 
 class _KeyQueue[K: Hashable, P]:
@@ -126,6 +145,11 @@ class _KeyQueue[K: Hashable, P]:
         except Exception as error:  # noqa: BLE001 - It fails this batch; the queue goes on.
             self._on_result(fault(error))
 
+    def mark_abandoned(self) -> None:
+        """Find the requests whose clients have left; a running one may yet be queued again."""
+        for request in chain(self._running, self.waiting):
+            request.is_abandoned = request.has_client_left()
+
     def _on_result(self, result: Sequence[bytes] | AnelError) -> None:
         batch, self._running = self._running, ()
         if not batch:
@@ -158,6 +182,8 @@ class _KeyQueue[K: Hashable, P]:
             del self._batcher.queues[self._key]
 
     def _run_next(self) -> None:
+        if (calls := self._batcher.calls) is not None:
+            calls.pauses.check()
         if self._singly:
             self._singly -= 1
             length = 1
@@ -165,8 +191,9 @@ class _KeyQueue[K: Hashable, P]:
             length = self._batch_length(self.waiting)
         batch = []
         for request in [self.waiting.popleft() for _ in range(length)]:
-            reply = None if request.skip is None else request.skip()
-            if reply is None:
+            if request.is_abandoned:
+                _complete(request, OVERDUE)
+            elif request.skip is None or (reply := request.skip()) is None:
                 batch.append(request)
             else:
                 _complete(request, reply)

@@ -40,7 +40,7 @@ class Broker:
     def __init__(self, ring: Ring) -> None:
         self.ring = ring
         backend = ring.backend
-        self._batcher = KeyBatcher[str, _Queued](backend.post)
+        self._batcher = KeyBatcher[str, _Queued](backend.post, calls=backend.door_calls)
         self.watches = Watches(backend, PeerCalls(CALLS, backend.door_calls), FILLED)
 
     def check_ready(self) -> None:
@@ -49,22 +49,31 @@ class Broker:
         if not (table(AWS, QUEUES) or table(AWS, TOPICS)):
             self.ring.check_not_refilling()
 
-    async def ask(self, name: str, command: Command) -> Reply:
-        """Run a command and its follow-ups.
+    async def ask(
+        self, name: str, command: Command, has_client_left: Callable[[], bool] = bool
+    ) -> Reply:
+        """Run a command and its follow-ups; see `Request.has_client_left`.
 
         Raises:
             SqsError: The queue refused it.
         """
-        reply = await self.run(name, command)
+        reply = await self.run(name, command, has_client_left)
         if reply.refusal:
             raise SqsError(reply.refusal.code, reply.refusal.message)
         with suppress(AnelError):  # The command has succeeded, and the sweeper does the rest.
             await follow_up(self.ring, self.run, name, reply)
         return reply
 
-    async def run(self, name: str, command: Command) -> Reply:
+    async def run(
+        self, name: str, command: Command, has_client_left: Callable[[], bool] = bool
+    ) -> Reply:
         def submit(done: Callable[[bytes | AnelError], None]) -> None:
-            request = Request((command, acting.context), _weight(command), done)
+            request = Request(
+                (command, acting.context),
+                _weight(command),
+                done,
+                has_client_left=has_client_left,
+            )
             self._batcher.submit(name, request, self._execute)
 
         try:

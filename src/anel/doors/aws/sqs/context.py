@@ -50,7 +50,10 @@ class Context(NamedTuple):
 
     async def ask(self, request: Json, command: Command) -> Reply:
         """Run a command on the request's queue."""
-        return await self.broker.ask(queue_of(request), command)
+        return await self.ask_queue(queue_of(request), command)
+
+    async def ask_queue(self, name: str, command: Command) -> Reply:
+        return await self.broker.ask(name, command, self.caller.has_left)
 
     async def describe(self, name: str) -> Description | None:
         return (await self.broker.run(name, Describe())).description

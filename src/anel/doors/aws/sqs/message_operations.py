@@ -169,7 +169,7 @@ class _Action[T]:
                 parsed[index] = self.parse(context, queue, each)
             except SqsError as error:
                 results[index] = error
-        reply = await context.broker.ask(queue, self.command(list(parsed.values())))
+        reply = await context.ask_queue(queue, self.command(list(parsed.values())))
         for (index, entry), result in zip(parsed.items(), reply.results, strict=True):
             if isinstance(result, Refusal):
                 results[index] = SqsError(result.code, result.message)

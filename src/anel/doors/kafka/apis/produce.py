@@ -1,6 +1,6 @@
 """Produce: checks each batch, and appends it to its log. All values of `acks` wait for a quorum."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
@@ -86,6 +86,8 @@ async def produce(call: Call, request: Message) -> Message | None:
     validator = Validator(broker.ring.let_others_run)
     transactional_id = request["transactional_id"]
     adds = call.version >= _ADDS_SINCE and transactional_id is not None
+    # With acks=0 a client closes its connection as soon as it has sent its last batch.
+    has_given_up = call.client.has_left if request["acks"] else bool
     slice_ns = broker.backend.now_ns()
     for part in parts:
         if part is not parts[0] and broker.backend.now_ns() - slice_ns > SLICE_NS_MAX:
@@ -93,11 +95,11 @@ async def produce(call: Call, request: Message) -> Message | None:
             slice_ns = broker.backend.now_ns()
         await part.check(call, transactional_id, topics, validator)
         if not adds:
-            part.start(call)
+            part.start(call, has_given_up)
     if adds:
         await _add_to_transaction(call, transactional_id, parts)
         for part in parts:
-            part.start(call)
+            part.start(call, has_given_up)
     call.let_next_begin()
     for part in parts:
         if part.ended is not None:
@@ -180,7 +182,7 @@ class _Part:
             self._command = Append(batch, topic.policy, may_begin=not self._is_behind)
             self.key = topic.log_key(self._asked["index"])
 
-    def start(self, call: Call) -> None:
+    def start(self, call: Call, has_given_up: Callable[[], bool]) -> None:
         if (command := self._command) is None:
             return
         if self._header.attributes & batches.LOG_APPEND_TIME:
@@ -189,7 +191,7 @@ class _Part:
             self._header = self._header._replace(max_timestamp=call.broker.backend.now_ms())
             batch = batches.build(self._header, command.batch[batches.HEADER_SIZE :])
             command = replace(command, batch=batch)
-        self.ended = call.broker.appends.append(self.key, command, call.client)
+        self.ended = call.broker.appends.append(self.key, command, call.client, has_given_up)
 
     def retry_code(self, call: Call) -> Code:
         return _RETRIABLE if call.cluster().leader(self.key).is_up else _MOVED
