@@ -153,6 +153,18 @@ def test_a_write_that_has_waited_for_its_batch_through_a_pause_undoes_nothing(co
         assert (witness.ask("GET k"), stays.heard) == (b"$1\r\n2\r\n", b":1\r\n")
 
 
+@pytest.mark.parametrize("mode", ["OFF", "SKIP"])
+def test_a_write_that_awaits_no_reply_outlasts_a_pause_and_its_client(mode):
+    with tuned_ring() as ring:
+        command = f"CLIENT REPLY {mode}\r\nINCR k"
+        [leaves] = _queue_behind_a_batch(ring, "resp", "INCR first", [command])
+        leaves.close()
+        ring.run(10)
+        _resume_timers_first(ring)
+        ring.run(5_000)
+        assert Wire(ring, 1, "resp").ask("GET k") == b"$1\r\n1\r\n"
+
+
 def _sqs(operation, queue="orders", **members):
     url = f"http://localhost/000000000000/{queue}"
     return json_call("sqs", "AmazonSQS", operation, QueueUrl=url, **members)[0]
