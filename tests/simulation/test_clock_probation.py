@@ -41,8 +41,8 @@ def count_links_lost(ring):
     return lost
 
 
-def sqs(ring, operation, **members):
-    url = "http://localhost/000000000000/orders"
+def sqs(ring, operation, queue="orders", **members):
+    url = f"http://localhost/000000000000/{queue}"
     request = json_call("sqs", "AmazonSQS", operation, QueueUrl=url, **members)
     response = Wire(ring, 0, "aws").ask(request[0])
     assert response.startswith(b"HTTP/1.1 200"), response

@@ -1,5 +1,7 @@
 """After a start whose clock may be far ahead, deletions by age wait for NTP, and nothing else does."""
 
+import re
+
 import pytest
 
 from anel.runtime.host.start_doubt import DOUBT_MS, StartDoubt
@@ -19,8 +21,10 @@ def restart(ring, offset_s):
     ring.restart(0)
 
 
-def count_messages(ring):
-    answer = sqs(ring, "GetQueueAttributes", AttributeNames=["ApproximateNumberOfMessages"])
+def count_messages(ring, name="orders"):
+    answer = sqs(
+        ring, "GetQueueAttributes", name, AttributeNames=["ApproximateNumberOfMessages"]
+    )
     return int(answer.rpartition(b":")[2].strip(b' "}'))
 
 
@@ -52,6 +56,51 @@ def test_a_second_start_with_the_same_wrong_clock_is_doubted_too(is_corrected_be
         step(ring, 0)
         ring.run(DOUBT_MS)
         assert b"a lamp" in sqs(ring, "ReceiveMessage")
+
+
+def fill_queue(ring, name, *bodies):
+    """Send messages to a new or existing queue, and return what receives their bodies."""
+    is_fifo = name.endswith(".fifo")
+    attributes = {"FifoQueue": "true", "ContentBasedDeduplication": "true"} if is_fifo else {}
+    sqs(ring, "CreateQueue", QueueName=name, Attributes=attributes)
+    for body in bodies:
+        sqs(
+            ring,
+            "SendMessage",
+            name,
+            MessageBody=body,
+            **{"MessageGroupId": "g"} if is_fifo else {},
+        )
+
+    def receive():
+        response = sqs(ring, "ReceiveMessage", name, MaxNumberOfMessages=10)
+        return re.findall(r'"Body":"(.*?)"', response.decode())
+
+    return receive
+
+
+@pytest.mark.parametrize("name", ["orders", "orders.fifo"])
+def test_messages_outlast_a_receive_at_the_wrong_time(name):
+    with one_machine(1) as ring:
+        receive = fill_queue(ring, name, "a lamp", "a chair")
+        restart(ring, YEAR_S)
+        ring.run(2_000)
+        assert receive() == []
+        step(ring, 0)
+        ring.run(DOUBT_MS)
+        assert receive() == ["a lamp", "a chair"]
+
+
+@pytest.mark.parametrize("name", ["orders", "orders.fifo"])
+def test_after_a_long_stop_expired_messages_neither_arrive_nor_delay_new_ones(name):
+    with one_machine(1) as ring:
+        receive = fill_queue(ring, name, "a lamp", "a chair")
+        restart(ring, YEAR_S)
+        assert receive() == []
+        fill_queue(ring, name, "a bed")
+        assert receive() == ["a bed"]
+        ring.run(DOUBT_MS + 2_000)
+        assert count_messages(ring, name) == 1
 
 
 def fill_topic(ring, records):

@@ -10,7 +10,8 @@ This module runs at the leader.
 A receive pops the ready list, and the sweeper pushes messages back when their time has come, so
 nothing ever scans. A standard queue lists every waiting message. A FIFO queue lists only the first
 message of each group that is not blocked. A message that is removed while it is listed leaves a
-gap, which is skipped once.
+gap, which is skipped once. One that seems expired by a clock in doubt only leaves the list, and
+the sweeper removes it or lists it again when the doubt has ended.
 
 A FIFO queue's new delay applies to all messages that were never received. A receive checks it for
 each message, and `retime` goes through them once, to correct the counts and the due times.
@@ -147,14 +148,30 @@ class Queue:
                 continue
             state.position = 0
             if self.has_expired(state):
-                self.rows.count_discarded(state.number)
-                self.remove(state)
+                self._discard(state)
                 if self.rows.discarded_bytes >= _DISCARDED_BYTES_MAX:
                     return
             elif until_ms := self._delayed_until_ms(state):
                 self.enter(state, Phase.DELAYED, until_ms)
             else:
                 yield state
+
+    def _discard(self, state: State) -> None:
+        """Remove a popped message that has expired, or leave it to the sweeper."""
+        if self.rows.host.is_too_early_to_delete(self.expiry_ms(state)) and not self._blocks(
+            state
+        ):
+            # It is due by either clock.
+            self.rows.put(state_row(state.number), state, due_ms=state.sent_ms)
+        else:
+            self.rows.count_discarded(state.number)
+            self.remove(state)
+
+    def _blocks(self, state: State) -> bool:
+        """Return whether a message that has not expired waits behind this one in its FIFO group."""
+        group = self.group(state)
+        last = self.state(group.last) if group else None
+        return last is not None and not self.has_expired(last)
 
     def run_from(self, first: State) -> Iterator[State]:
         """Yield a popped message, and those that wait right behind it in its FIFO group."""

@@ -141,6 +141,7 @@ class QueueRows(ObjectRows):
     def __init__(self, rows: Rows, moment: Moment) -> None:
         super().__init__(rows, moment, sometimes_due=(HEAD, TASKS))
         self.discarded_bytes = 0
+        self.host = moment.host
 
     def count_discarded(self, number: int) -> None:
         """Add the body of a purged or expired message to `discarded_bytes`."""
