@@ -62,7 +62,7 @@ def test_a_lone_producer_and_a_short_burst_never_wait(producers, batches):
 
 def test_small_overlapping_appends_of_one_connection_never_wait(monkeypatch):
     append = Appends.append
-    monkeypatch.setattr(Appends, "append", lambda *given: append(*given[:-1], "one connection"))
+    monkeypatch.setattr(Appends, "append", lambda *given: append(*given[:3], "one connection"))
     sizes, waits_ms = play(5)
     assert max(sizes) > 1
     assert not any(waits_ms)

@@ -45,12 +45,12 @@ class Scenario(QueueStorm):
         """Kill node 0 when it is about to run its next command of a kind."""
         run, world, ring = Broker.run, self.world, self.ring
 
-        async def dying(self_, name, command):
+        async def dying(self_, name, command, *rest):
             if isinstance(command, kind):
                 self._monkeypatch.setattr(Broker, "run", run)
                 world.schedule(50_000_000, partial(ring.crash, 0))
                 await Signal()
-            return await run(self_, name, command)
+            return await run(self_, name, command, *rest)
 
         self._monkeypatch.setattr(Broker, "run", dying)
 

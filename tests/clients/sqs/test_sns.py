@@ -152,10 +152,10 @@ def test_a_failing_queue_fails_only_its_own_messages_and_then_catches_up(sns, sq
     bodies = [json.dumps({"all": n != 2, "n": n}) for n in range(11)]
     publish = partial(sns.publish, TopicArn=topic, MessageGroupId="g")
 
-    async def run_unless_full(broker, name, command):
+    async def run_unless_full(broker, name, command, *rest):
         if name == full.name:
             raise NoSpace("nothing was done")
-        return await run(broker, name, command)
+        return await run(broker, name, command, *rest)
 
     with monkeypatch.context() as patch:
         patch.setattr(Broker, "run", run_unless_full)
@@ -176,10 +176,10 @@ def test_a_deduplication_id_counts_that_only_the_queue_of_an_upgraded_folder_has
     topic, queue, run = fifo_topic(sns), Queue(sqs, fifo=True), Broker.run
     subscribe(sns, topic, queue, RawMessageDelivery="true")
 
-    async def run_without_places(broker, name, command):
+    async def run_without_places(broker, name, command, *rest):
         if name == queue.name and isinstance(command, Send):
             command = Send([replace(each, place=None) for each in command.entries])
-        return await run(broker, name, command)
+        return await run(broker, name, command, *rest)
 
     with monkeypatch.context() as patch:
         patch.setattr(Broker, "run", run_without_places)
@@ -193,10 +193,10 @@ def test_a_deduplication_id_counts_that_only_the_queue_of_an_upgraded_folder_has
 def test_a_message_that_has_expired_while_it_was_relayed_is_not_acknowledged(sns, monkeypatch):
     topic, run = fifo_topic(sns), Broker.run
 
-    async def run_six_minutes_later(broker, name, command):
+    async def run_six_minutes_later(broker, name, command, *rest):
         if isinstance(command, Confirm):
             command = replace(command, expiry_ms=command.expiry_ms - 360_000)
-        return await run(broker, name, command)
+        return await run(broker, name, command, *rest)
 
     monkeypatch.setattr(Broker, "run", run_six_minutes_later)
     with refused("MessageExpired", "InternalServerError"):
@@ -206,11 +206,11 @@ def test_a_message_that_has_expired_while_it_was_relayed_is_not_acknowledged(sns
 def test_a_relay_that_has_paused_for_long_delivers_no_second_copy(monkeypatch):
     relays, run = [], Broker.run
 
-    async def keep_or_repeat(broker, name, command):
+    async def keep_or_repeat(broker, name, command, *rest):
         if name == queue.name and isinstance(command, Send):
             relays.append(command)
             command = relays[0]
-        return await run(broker, name, command)
+        return await run(broker, name, command, *rest)
 
     with (
         cluster(1, store="memory") as ring,
@@ -246,8 +246,8 @@ def test_a_fifo_topic_goes_on_beside_a_deleted_queue(sns, sqs):
 def test_a_fifo_topics_own_queue_is_hidden_and_goes_with_the_topic(sns, sqs, monkeypatch):
     topic, run, replies = fifo_topic(sns), Broker.run, []
 
-    async def recording(broker, name, command):
-        replies.append((name, command, await run(broker, name, command)))
+    async def recording(broker, name, command, *rest):
+        replies.append((name, command, await run(broker, name, command, *rest)))
         return replies[-1][2]
 
     monkeypatch.setattr(Broker, "run", recording)
@@ -365,10 +365,10 @@ def test_a_publish_that_reached_some_queues_does_not_say_that_nothing_was_done(
     for queue in (busy, Queue(sqs)):
         subscribe(sns, topic, queue)
 
-    async def run_unless_busy(broker, name, command):
+    async def run_unless_busy(broker, name, command, *rest):
         if busy.arn.endswith(f":{name}"):
             raise Overloaded("nothing was done")
-        return await run(broker, name, command)
+        return await run(broker, name, command, *rest)
 
     monkeypatch.setattr(Broker, "run", run_unless_busy)
     with refused("some queues may have it", "InternalServerError"):
