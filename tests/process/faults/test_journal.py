@@ -99,7 +99,8 @@ def test_lone_writes_survive_kills_backups_twins_and_a_lost_journal(tmp_path):
 @pytest.mark.strace
 def test_a_follower_acknowledges_an_entry_after_its_sync_and_its_mark(tmp_path):
     with Ring(tmp_path / "data", 3, has_roles=False) as ring:
-        leader, follower, _ = leader_first(ring)
+        leader, follower, other = leader_first(ring)
+        ring.kill(other)  # Or else the traced follower, which is slower, goes on standby.
         trace = Trace(ring._facts(follower)["pid"], tmp_path / "trace")
         with trace, LoneWrites(ring, leader):
             pass
