@@ -187,6 +187,17 @@ def test_small_removals_from_a_large_store_wait_until_they_add_up():
     assert [b"d"] in (freed.tables_due(b"d", 1, 1, large) for _ in range(20))
 
 
+@pytest.mark.parametrize(
+    ("new", "is_erased"),
+    [(DELETED, True), (row.encode([row.tombstone(b"v", 2, 2)]), True), (LIVE, False)],
+    ids=["row", "only cell", "overwritten"],
+)
+def test_a_large_row_counts_as_erased_however_it_was_deleted(new, is_erased):
+    freed, old = FreedRanges(MIB), row.encode([row.cell(b"v", bytes(200_000), 1)])
+    freed.note({key_of(1): (old, new)})
+    assert freed.erased_bytes == (len(old) - len(new) if is_erased else 0)
+
+
 def test_purged_ranges_take_turns_with_the_worst_first():
     purged = PurgedRanges()
     less, more = keys_in(1, WORTH_MARKERS), keys_in(2, WORTH_MARKERS + 1)

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from heapq import nlargest
 
-from anel.data import row
 from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.limits import MIB, SMALL_WRITE_BYTES_MAX
+from anel.storage.gaps import is_deleted_row
 from anel.storage.store import RowChanges
 
 QUIET_NS = 5_000_000_000  # A partition is compacted once nothing was freed in it for this long,
@@ -70,7 +70,7 @@ class FreedRanges:
         for key, (old, new) in rows.items():
             if (freed_bytes := len(old) - len(new)) < _ROW_BYTES_MIN:
                 continue
-            if freed_bytes > SMALL_WRITE_BYTES_MAX and row.is_deleted(new):
+            if freed_bytes > SMALL_WRITE_BYTES_MAX and is_deleted_row((key, new)):
                 self.erased_bytes += freed_bytes
                 self._erased[key[:TABLE_SIZE]] += freed_bytes
             token = key[: KEY_TOKEN.stop]
