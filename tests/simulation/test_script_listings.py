@@ -12,6 +12,7 @@ from anel.doors.resp.layout import place, string_row
 from anel.doors.resp.programs import all_keys, whole_database
 from anel.doors.resp.programs.execution import Execution
 from anel.doors.resp.programs.payload import RAN, SCRIPT
+from anel.doors.resp.scripts.speculation import Speculated
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.programs.partitions import Partitions
 from anel.programs.rows import TooLongError
@@ -273,10 +274,19 @@ def test_a_batch_that_ends_in_its_second_run_commits_no_listing_without_a_hold(m
     assert "holds" in events[events.index("ends") :]
 
 
-def test_a_script_whose_runs_are_all_spoiled_fails_no_other_command_of_its_pipeline():
-    ring, script = Ring(), ["EVAL", "redis.call('PTTL', 'k') return redis.call('GET', 'm')", 0]
+def test_a_script_that_reads_a_row_from_the_future_may_follow_a_command_that_uses_time():
+    ring, script = Ring(), ["EVAL", "redis.call('PTTL', 'k') return redis.call('INCR', 'm')", 0]
     store_in_the_future(ring, b"m", b"5")
-    ring.ask(1, script)
+    assert ring.pipe(1, "MULTI", "SET k v PX 90000", script, "EXEC").reply() == ["OK", "6"]
+    assert ring.ask(0, "GET m") == "6"
+
+
+def test_a_script_whose_runs_are_all_spoiled_fails_no_other_command_of_its_pipeline(
+    monkeypatch,
+):
+    ring, script = Ring(), ["EVAL", "redis.call('PTTL', 'k') return redis.call('GET', 'm')", 0]
+    monkeypatch.setattr(Speculated, "validate", lambda *_: None)
+    ring.ask(1, "SET m 5", script)
     assert ring.pipe(1, "SET k v PX 90000", script, "INCR n").replies() == ["OK", "5", "1"]
 
 

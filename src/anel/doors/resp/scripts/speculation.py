@@ -108,6 +108,10 @@ class Speculated(_Ran):
         view = self.execution.view
         if view.has_listed or (restamped and view.reads_stamps):
             return None
+        # The keys that it created keep the speculative run's timestamp as their key version, which is unique
+        # only if it is later than their stored rows.
+        if self.reads.newest >= self.execution.moment.timestamp:
+            return None
         if view.forgotten_to != moment.forgotten_to or not view.expires_alike(moment):
             return None
         view.move_to(rows, moment, restamped)
@@ -345,9 +349,7 @@ class _SpeculativeRun:
         execution, reads = self._execution, self._reads
         commands = self._commands[:count] if self._is_batch else self._commands
         payload = encode(execution.payload._replace(commands=commands))
-        # The keys that it created keep the speculative run's timestamp as their key version, which is unique
-        # only if it is later than their stored rows.
-        if not is_kept or reads is None or reads.newest >= execution.view.new_key_version:
+        if not is_kept or reads is None:
             ran = _Ran(payload)
         else:
             ran = Speculated(payload)
