@@ -8,6 +8,7 @@ from anel.coordinator.ring_wide import view_page
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.statements.select import partition_reads, select_run, view_rows
 from anel.errors import AnelError, InvalidRequest
+from anel.limits import CQL_PAGE_BYTES_MAX, PARTITION_BYTES_MAX
 from anel.raft import log
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows, number
 from anel.storage import gaps
@@ -109,6 +110,23 @@ def test_a_long_read_shows_a_busy_partition_at_one_moment(copies):
             amounts = ledger.amounts(f"SELECT v FROM {source}", through)
             assert (len(amounts), sum(amounts)) == (ledger.rows, 0), source
     assert ledger.amounts(f"SELECT sum(v) FROM {TABLE}") == [0]
+
+
+def test_a_page_of_the_usual_bound_takes_one_long_read_although_it_is_stored_larger(
+    monkeypatch,
+):
+    def note(replica, request, *rest):
+        bounds.append(request.bytes_max)
+        read_page(replica, request, *rest)
+
+    ledger, bounds, read_page = Ledger(2), [], Replica.read_page
+    value, key = "v" * (CQL_PAGE_BYTES_MAX // 31), "k" * 30_000
+    ledger.ask("CREATE TABLE k.wide (p int, c text, v text, PRIMARY KEY (p, c))")
+    for at in range(30):
+        ledger.ask(f"INSERT INTO k.wide (p, c, v) VALUES (0, '{key}{at}', '{value}')")
+    monkeypatch.setattr(Replica, "read_page", note)
+    assert len(decode_rows(ledger.page("SELECT v FROM k.wide WHERE p = 0"))) == 30
+    assert sum(each > PARTITION_BYTES_MAX for each in bounds) == 1
 
 
 def test_a_partition_that_an_index_gives_up_on_is_one_long_read_too(monkeypatch):

@@ -181,6 +181,12 @@ def test_a_small_answer_from_a_long_partition_is_not_refused_for_lack_of_a_turn(
     assert is_refused(large)
 
 
+def test_one_turn_covers_the_first_long_read(site, monkeypatch):
+    site.door = CqlDoor(site.node, buffer_bytes=32 * MIB)  # Too little for a huge page.
+    monkeypatch.setattr(merged_page, "PARTITION_RECORDS_MAX", ROWS // 2)
+    assert page_of(site.ask(is_first=True)) == (ROWS, False)
+
+
 def test_only_a_few_pages_wait(site):
     site.ask(reads=False)
     assert [page_of(site.ask()) for _ in range(3)] == [None, None, (SHORT, False)]
