@@ -1,5 +1,6 @@
 """After a start whose clock may be far ahead, deletions by age wait for NTP, and nothing else does."""
 
+import json
 import re
 
 import pytest
@@ -12,6 +13,7 @@ from tests.simulation.tuned_ring import Wire, kafka
 pytestmark = pytest.mark.sim
 
 DAY_S = 24 * HOUR_S
+FIFO = "orders.fifo"
 
 
 def restart(ring, offset_s):
@@ -101,6 +103,37 @@ def test_after_a_long_stop_expired_messages_neither_arrive_nor_delay_new_ones(na
         assert receive() == ["a bed"]
         ring.run(DOUBT_MS + 2_000)
         assert count_messages(ring, name) == 1
+
+
+@pytest.mark.parametrize("wait_ms", [0, DOUBT_MS])
+def test_a_group_that_grows_at_the_wrong_time_keeps_its_messages_in_order(wait_ms):
+    with one_machine(1) as ring:
+        receive = fill_queue(ring, FIFO, "a lamp", "a chair")
+        restart(ring, YEAR_S)
+        assert receive() == []
+        fill_queue(ring, FIFO, "a bed", "a desk")
+        assert consume_one(ring) == "a bed"
+        step(ring, 0)
+        ring.run(wait_ms)
+        assert (receive(), receive()) == (["a lamp", "a chair", "a desk"], [])
+
+
+def test_a_skipped_message_returns_although_its_group_has_become_idle():
+    with one_machine(1) as ring:
+        receive = fill_queue(ring, FIFO, "a lamp")
+        restart(ring, YEAR_S)
+        fill_queue(ring, FIFO, "a bed")
+        assert consume_one(ring) == "a bed"
+        step(ring, 0)
+        ring.run(DOUBT_MS)
+        assert receive() == ["a lamp"]
+
+
+def consume_one(ring):
+    response = sqs(ring, "ReceiveMessage", FIFO)
+    (message,) = json.loads(response.partition(b"\r\n\r\n")[2])["Messages"]
+    sqs(ring, "DeleteMessage", FIFO, ReceiptHandle=message["ReceiptHandle"])
+    return message["Body"]
 
 
 def fill_topic(ring, records):

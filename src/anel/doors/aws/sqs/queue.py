@@ -10,8 +10,11 @@ This module runs at the leader.
 A receive pops the ready list, and the sweeper pushes messages back when their time has come, so
 nothing ever scans. A standard queue lists every waiting message. A FIFO queue lists only the first
 message of each group that is not blocked. A message that is removed while it is listed leaves a
-gap, which is skipped once. One that seems expired by a clock in doubt only leaves the list, and
-the sweeper removes it or lists it again when the doubt has ended.
+gap, which is skipped once.
+
+A message that seems expired by a clock in doubt only leaves the list, and the sweeper removes it or
+lists it again when the doubt has ended. It keeps its place in its FIFO group, which goes on behind
+it for as long as it seems expired.
 
 A FIFO queue's new delay applies to all messages that were never received. A receive checks it for
 each message, and `retime` goes through them once, to correct the counts and the due times.
@@ -131,6 +134,8 @@ class Queue:
 
     def save(self, state: State) -> None:
         due_ms = self.expiry_ms(state)
+        if due_ms <= self.now_ms and self.rows.host.is_too_early_to_delete(due_ms):
+            due_ms = state.sent_ms  # So it is due by a corrected clock too.
         if state.phase is not Phase.WAITING:
             due_ms = min(due_ms, state.until_ms)
         self.rows.put(state_row(state.number), state, due_ms=due_ms)
@@ -147,7 +152,10 @@ class Queue:
             if state is None or state.position != position:
                 continue
             state.position = 0
-            if self.has_expired(state):
+            group = self.group(state) if state.previous else None
+            if group and self._front(group) is not state:  # The clock was corrected.
+                self.enter(state, Phase.WAITING)
+            elif self.has_expired(state):
                 self._discard(state)
                 if self.rows.discarded_bytes >= _DISCARDED_BYTES_MAX:
                     return
@@ -158,20 +166,14 @@ class Queue:
 
     def _discard(self, state: State) -> None:
         """Remove a popped message that has expired, or leave it to the sweeper."""
-        if self.rows.host.is_too_early_to_delete(self.expiry_ms(state)) and not self._blocks(
-            state
-        ):
-            # It is due by either clock.
-            self.rows.put(state_row(state.number), state, due_ms=state.sent_ms)
-        else:
+        if not self.rows.host.is_too_early_to_delete(self.expiry_ms(state)):
             self.rows.count_discarded(state.number)
             self.remove(state)
-
-    def _blocks(self, state: State) -> bool:
-        """Return whether a message that has not expired waits behind this one in its FIFO group."""
-        group = self.group(state)
-        last = self.state(group.last) if group else None
-        return last is not None and not self.has_expired(last)
+            return
+        self.save(state)
+        if group := self.group(state):
+            group.skipped = state.number
+            self._save_group(state, group)
 
     def run_from(self, first: State) -> Iterator[State]:
         """Yield a popped message, and those that wait right behind it in its FIFO group."""
@@ -237,10 +239,19 @@ class Queue:
         return group_row(state.generation, state.group)
 
     def _save_group(self, member: State, group: Group) -> None:
-        first = self.state(group.first)
-        self.rows.put(self._group_row(member), group if first else None)
-        if first and not group.taken:
-            self._offer(first)
+        front = self._front(group)
+        self.rows.put(self._group_row(member), group if front or group.skipped else None)
+        if front and not group.taken:
+            self._offer(front)
+
+    def _front(self, group: Group) -> State | None:
+        """Return a group's next message, and end its skipping if the clock was corrected."""
+        if group.skipped:
+            skipped = self.state(group.skipped)
+            if skipped and self.has_expired(skipped):
+                return self.state(skipped.next)
+            group.skipped = 0
+        return self.state(group.first)
 
     def _link(self, state: State) -> None:
         group = self.group(state)
@@ -263,6 +274,8 @@ class Queue:
             group.first = state.next
         if group.last == state.number:
             group.last = state.previous
+        if group.skipped == state.number:
+            group.skipped = state.previous
         group.taken = [number for number in group.taken if number != state.number]
         self._save_group(state, group)
 

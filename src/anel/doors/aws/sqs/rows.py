@@ -98,11 +98,16 @@ class State(msgspec.Struct, array_like=True):
 
 
 class Group(msgspec.Struct, array_like=True):
-    """A FIFO group that has messages; it is blocked while any is `taken`: in flight or moving."""
+    """A FIFO group that has messages; it is blocked while any is `taken`: in flight or moving.
+
+    Attributes:
+        skipped: The last of the leading messages that seem expired by a clock in doubt, or 0.
+    """
 
     first: int
     last: int
     taken: list[int] = []
+    skipped: int = 0
 
 
 class Head(msgspec.Struct, array_like=True):
