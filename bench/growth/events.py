@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from redis import Redis
 
-from anel.limits import GROUP_LOG_MS
+from anel.limits import GROUP_LOG_MS, MIB
 from bench import cql_load
 from bench.growth.shapes import Keys, Shape
 from bench.meter import Cost, Meter, wait_until
@@ -84,11 +84,23 @@ class Life:
 
         go_on()
         stalls.write_text("")
-        cost = self.meter.cost(go_on)
+        cost = self._cost(go_on)
         stall_ms = max(map(float, stalls.read_text().split()), default=0)
         self._shape.put(self._deleted)  # Or N would shrink by more than 10 N.
         self._deleted.clear()
         return Result(cost, stall_ms)
+
+    def _cost(self, work: Callable[[], None]) -> Cost:
+        """Return the cost of some work, with the bytes sent by the nodes that end meanwhile.
+
+        A node that leaves sends all rows of the groups that it leads.
+        """
+        before = {it.pid: it.metric("anel_link_bytes_sent_total") for it in self.meter.nodes()}
+        (ended := self._folder / "ended").write_text("")
+        cost = self.meter.cost(work)
+        totals = (map(int, line.split()) for line in ended.read_text().splitlines())
+        sent = sum(total - before.get(pid, 0) for pid, total in totals)
+        return cost._replace(sent=cost.sent + sent / MIB)
 
     def _delete_some(self, count: int) -> None:
         for number in self._some(count):

@@ -9,6 +9,7 @@ memory and cost no compaction at all. The folder that GROWTH_ORDERS names has th
     sweep    the sweeper of the objects' parts takes a turn and removes this; if it has any text,
              the sweep is hurried as by `anel reclaim`
     stalls   the CPU milliseconds of each long turn of a node's event loop
+    ended    the process id of each node that has ended, and all the bytes that it had sent
 """
 
 import os
@@ -43,6 +44,19 @@ def _control_side_files() -> None:
 
     side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
     _replace(file_scrub.FileScrub, "work", lambda _: False)
+
+
+def _report_sent_at_end(orders: Path) -> None:
+    from anel.runtime.net.transport import Transport
+
+    usual = Transport.close
+
+    def close(transport: Transport) -> None:
+        with (orders / "ended").open("a") as ended:
+            print(os.getpid(), transport.bytes_sent, file=ended)
+        usual(transport)
+
+    _replace(Transport, "close", close)
 
 
 def _replace(owner: type, name: str, hook: object) -> None:
@@ -104,4 +118,5 @@ def _install(orders: Path) -> None:
 if __name__ == "sitecustomize" and any("node_shell" in word for word in sys.orig_argv):
     _shrink_store()
     _control_side_files()
-    _install(Path(os.environ["GROWTH_ORDERS"]))
+    _report_sent_at_end(_orders := Path(os.environ["GROWTH_ORDERS"]))
+    _install(_orders)

@@ -3,10 +3,12 @@
 import subprocess
 import sys
 
-from bench.growth.events import EVENTS, Result
+from anel.limits import MIB
+from bench.growth.events import EVENTS, Life, Result
+from bench.growth.shapes import Keys
 from bench.growth.verdict import grown
 from bench.meter import Cost
-from bench.servers import ROOT
+from bench.servers import ROOT, ring
 
 SHORT = (
     "--shapes partition --scale 0.1 --counters read written sent --events "
@@ -18,6 +20,18 @@ def test_no_cost_grows_too_fast_in_the_short_form() -> None:
     command = [sys.executable, "-m", "bench.growth", *SHORT.split()]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_a_leave_counts_the_rows_that_the_leaving_node_has_sent(tmp_path) -> None:
+    keys = 2_000
+    for order in "compact", "purge":
+        (tmp_path / order).touch()
+    variables = {"GROWTH_ORDERS": str(tmp_path), "PYTHONPATH": str(ROOT / "bench/growth/hooks")}
+    with ring(tmp_path, 3, replication=3, variables=variables) as server:
+        Keys(server).put(range(keys))
+        life = Life(server, tmp_path, Keys(server), keys)
+        life.play("join")
+        assert life.play("leave").cost.sent * MIB > keys * Keys.VALUE_BYTES
 
 
 def test_a_small_event_may_double_and_another_may_be_linear() -> None:
