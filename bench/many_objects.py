@@ -37,6 +37,7 @@ from bench.processes import cpu_s, io_bytes, peak_mib
 from bench.s3 import BUCKET, request
 from bench.s3_load import S3_HEADERS
 from bench.servers import ROOT, Server, metric, ring
+from tests.comparison.launcher.sitecustomize import VARIABLE
 
 GIB = 1 << 30
 FREED_SHARE, FREED_S, WRITTEN_SHARE, UPLOAD_RATIO_MAX = 0.9, 120, 1 / 20, 1.25
@@ -74,7 +75,7 @@ def kept_ring(
     folder.mkdir(parents=True, exist_ok=True)
     variables = {
         "PYTHONPATH": str(ROOT / "tests" / "comparison" / "launcher"),
-        "COMPARISON_THRESHOLDS": json.dumps(constants),
+        VARIABLE: json.dumps(constants),
     }
     return ring(
         folder, nodes, replication=nodes, variables=variables if constants else {}, is_kept=True
