@@ -8,6 +8,7 @@ from anel.raft.log import GroupLog
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.workloads.conditional_clients import Result
 from anel.storage import memory
+from anel.storage.commit import GroupCommit
 from anel.storage.journal import records
 from anel.storage.journal.writer import Journal
 from anel.storage.records import RecordStore
@@ -64,7 +65,8 @@ def hang_database(patch, town, index):
 
 
 def the_power_fails_after_the_databases_have_hung_for_long(patch):
-    """Writes go on until the journals are full."""
+    """Writes go on until the journals are full, as they do if nothing else waits for a sync."""
+    patch.setattr(GroupCommit, "is_sync_due", False)
     town = with_open_journals()
     for index in range(3):
         hang_database(patch, town, index)
