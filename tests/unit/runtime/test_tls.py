@@ -118,6 +118,30 @@ def test_large_requests_and_answers_pass(
     loop.run_until_complete(scenario())
 
 
+@pytest.mark.parametrize(("is_secure", "piece_bytes"), [(False, 1_000), (True, 16_384)])
+def test_a_session_that_wants_little_gets_at_most_that_or_one_record(
+    loop, folder, monkeypatch, is_secure, piece_bytes
+):
+    door, text, pieces = Door(loop, sizes_reads=True), bytes(100_000), []
+
+    def receive(session, data):
+        pieces.append(len(data))
+        session.connection.write(data)
+
+    monkeypatch.setattr(Echo, "wanted_bytes", 1_000, raising=False)
+    monkeypatch.setattr(Echo, "receive", receive)
+
+    async def scenario():
+        await door.open(guard(loop, folder.settings()))
+        try:
+            assert await say(door, text, folder.client() if is_secure else None) == text
+        finally:
+            await door.close()
+
+    loop.run_until_complete(scenario())
+    assert max(pieces) == piece_bytes
+
+
 def test_a_port_for_tls_only_tells_plain_clients_so(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:

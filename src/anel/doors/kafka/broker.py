@@ -16,6 +16,7 @@ from anel.doors.kafka.logs.access import Logs
 from anel.doors.kafka.logs.appends import Appends
 from anel.doors.kafka.news import News
 from anel.doors.kafka.pending_batches import PendingBatches
+from anel.doors.kafka.request_pool import RequestPool
 from anel.doors.kafka.topics.catalog import Catalog
 from anel.doors.kafka.topics.table_topics import TableTopics
 from anel.doors.kafka.topics.topic import Topic
@@ -69,6 +70,7 @@ class Broker:
         self._address = host.addresses[DOOR]
         self.meter = host.activity.meter(DOOR)
         self.admission = Admission(backend, refuses=False)
+        self.pool = RequestPool(backend, host.config.limits.client_buffer_bytes)
         self.ring = Ring(backend)
         self.news = News(backend)
         self.tables = TableTopics(self.ring, self.news)

@@ -56,6 +56,7 @@ def open_door(host: Host) -> OpenDoor:
         session=partial(KafkaSession, broker),
         session_at=partial(KafkaSession, broker),
         connections_max=KAFKA_CONNECTIONS_MAX,
+        sizes_reads=True,
         admissions=(broker.admission,),
         measures=lambda: [(name, "", broker.counts[name]) for name in DOORS[DOOR].metrics],
         sources=broker,

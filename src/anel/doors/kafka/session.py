@@ -19,6 +19,7 @@ from functools import partial
 from anel.doors.kafka.broker import RESOURCE, Broker, Call, Client, Handler
 from anel.doors.kafka.codec import MalformedError, Message, skip_tags
 from anel.doors.kafka.errors import Code, kafka_error
+from anel.doors.kafka.request_pool import Share
 from anel.doors.kafka.topics.topic import NameOrId
 from anel.doors.kit.admission import NO_PERMIT, AdmissionDecision, AdmissionPermit
 from anel.doors.kit.door import Connection
@@ -74,6 +75,7 @@ class KafkaSession(PacedSession):
         "_has_skipped",
         "_input",
         "_is_hung_up",
+        "_share",
         "_slots",
     )
 
@@ -97,6 +99,9 @@ class KafkaSession(PacedSession):
             connection.has_client_left,
         )
         self._input = bytearray()
+        self._share = Share(
+            partial(connection.write, b"")
+        )  # The listener then checks `paused`.
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
         self._is_hung_up = False  # The client has closed the connection.
@@ -106,7 +111,7 @@ class KafkaSession(PacedSession):
     def paused(self) -> bool:
         # Reading goes on behind a long poll, since that is how a closed connection is noticed.
         is_backed_up = bool(self._slots) and len(self._input) >= KAFKA_READ_AHEAD_BYTES
-        return self._is_held or self._is_posted or is_backed_up
+        return self._is_held or self._is_posted or is_backed_up or self._share.is_full
 
     @property
     def is_idle(self) -> bool:
@@ -131,6 +136,10 @@ class KafkaSession(PacedSession):
     def unfinished_bytes(self) -> int:
         return len(self._input)
 
+    @property
+    def wanted_bytes(self) -> int:
+        return self._broker.pool.wanted_bytes(self._share)
+
     def receive(self, data: bytes) -> None:
         if not self.is_over:
             self._input += data
@@ -148,8 +157,19 @@ class KafkaSession(PacedSession):
         self._advance()
 
     def _advance(self) -> None:
+        self._begin_requests()
+        if self._input or self._share.held_bytes:
+            held_bytes = 0 if self.is_over else len(self._input)
+            is_due = held_bytes >= _SIZE.size and (self._is_posted or self._may_begin())
+            self._broker.pool.note(self._share, held_bytes, self._next_size() if is_due else 0)
+
+    def _next_size(self) -> int:
+        size: int = _SIZE.unpack_from(self._input)[0]
+        return _SIZE.size + size
+
+    def _begin_requests(self) -> None:
         while len(self._input) >= _SIZE.size and self._may_begin():
-            size = _SIZE.size + _SIZE.unpack_from(self._input)[0]
+            size = self._next_size()
             if size > (
                 KAFKA_GUEST_FRAME_BYTES_MAX
                 if self.is_unauthenticated
@@ -159,6 +179,8 @@ class KafkaSession(PacedSession):
                 return
             if len(self._input) < size or not self._is_admitted(size):
                 return
+            if self._share.reserved_bytes:
+                self._broker.pool.release(self._share)
             if self._is_hung_up and not self._is_produce_next():
                 del self._input[:size]
                 self._has_skipped = True

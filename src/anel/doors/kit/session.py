@@ -15,6 +15,7 @@ from anel.coordinator.fault import guarded
 from anel.doors.kit.admission import Admission, AdmissionDecision, Sender
 from anel.env import Callback
 from anel.errors import AnelError
+from anel.limits import CLIENT_READ_BYTES_MAX
 from anel.security.roles import Principal
 
 
@@ -104,6 +105,11 @@ class PacedSession:
     def unfinished_bytes(self) -> int:
         """Bytes buffered for incomplete requests; they count against the node's buffer limit."""
         return 0
+
+    @property
+    def wanted_bytes(self) -> int:
+        """The most that the next read should bring, if the door `sizes_reads`."""
+        return CLIENT_READ_BYTES_MAX
 
     def receive(self, data: bytes) -> None:
         """Process the next bytes from the client; they may end anywhere within a request."""

@@ -13,6 +13,7 @@ and each `write` becomes one write to the socket.
 
 import asyncio
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Protocol, cast
 
@@ -53,11 +54,20 @@ class Guard(Protocol):
 
 
 class Entrance(asyncio.Protocol):
-    """Waits for a connection's first byte, then switches to the TLS or the plain protocol."""
+    """Waits for a connection's first byte, then switches to the TLS or the plain protocol.
+
+    Args:
+        switch: Does that switch, if a layer stands between the socket and this protocol.
+    """
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, guard: Guard, inner: asyncio.Protocol
+        self,
+        loop: asyncio.AbstractEventLoop,
+        guard: Guard,
+        inner: asyncio.Protocol,
+        switch: Callable[[asyncio.Protocol], None] | None = None,
     ) -> None:
+        self._switch = switch
         self._loop = loop
         self._guard = guard
         self.inner = inner
@@ -71,12 +81,13 @@ class Entrance(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         transport, inner = self._transport, self.inner
         assert transport is not None
+        switch = self._switch or transport.set_protocol
         if data[0] == TLS_FIRST_BYTE:
             link = TlsLink(self._loop, self._guard, inner, transport)
-            transport.set_protocol(link)
+            switch(link)
             link.data_received(data)
             return
-        transport.set_protocol(inner)
+        switch(inner)
         if self._guard.takes_plain:
             inner.data_received(data)
         else:

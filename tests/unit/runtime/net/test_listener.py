@@ -79,6 +79,7 @@ class Door:
         *,
         idle_s_max: float = 0,
         quota: ClientQuota | None = None,
+        sizes_reads: bool = False,
     ) -> None:
         self.sessions: list[Echo] = []
         self.listener = Listener(
@@ -89,6 +90,7 @@ class Door:
                 connections_max=connections_max,
                 refusal=b"full\n",
                 idle_s_max=idle_s_max,
+                sizes_reads=sizes_reads,
             ),
             quota,
         )
