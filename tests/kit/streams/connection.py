@@ -364,7 +364,19 @@ class Endpoint(asyncio.Transport):
                 self._net.complain(f"connection {self.number}: bytes out of order")
             self._net.delivered(self, len(data), self._read_crc)
             self._acknowledge(len(data))
-            self._protocol.data_received(data)
+            self._feed(data)
+
+    def _feed(self, data: bytes) -> None:
+        """Hand over all that was read, in pieces if the protocol has a buffer of its own."""
+        protocol = self._protocol
+        if not isinstance(protocol, asyncio.BufferedProtocol):
+            protocol.data_received(data)
+            return
+        while data:
+            buffer = protocol.get_buffer(len(data))
+            piece, data = data[: len(buffer)], data[len(buffer) :]
+            buffer[: len(piece)] = piece
+            protocol.buffer_updated(len(piece))
 
     def _acknowledge(self, size: int) -> None:
         size += self._unacknowledged

@@ -2,9 +2,9 @@
 
 Hundreds of producers can send more at once than the client buffers hold. The protocol has no error
 for that, and closing a connection would lose its batches with acks=0. So once the door's
-connections hold half of those buffers, the pool is *crowded*. Each connection then reads only a few
-KiB, which is enough for heartbeats and fetches, and for the size of a larger request. Such a request
-reserves its size from another quarter of the buffers, in the order of arrival, before it is read.
+connections take half of those buffers, the pool is *crowded*. Each connection then reads only a few
+KiB, which tell the size of its next request. A larger request must reserve its size before it is
+read. Large batches do so in the order of arrival, and leave some room in which others pass them.
 
 Source: Kafka's memory pool (KIP-72); docs/design/space.md#admission-control.
 """
@@ -12,10 +12,12 @@ Source: Kafka's memory pool (KIP-72); docs/design/space.md#admission-control.
 from anel.doors.kit.admission import Clock
 from anel.env import Callback
 from anel.limits import (
+    ADMISSION_OVERDUE_MS,
     CLIENT_READ_BYTES_MAX,
     KAFKA_RESERVATION_LOOK_MS,
     KAFKA_RESERVATION_PROGRESS_BYTES,
     KAFKA_UNRESERVED_BYTES,
+    NS_PER_MS,
 )
 
 
@@ -25,95 +27,129 @@ class Share:
     Attributes:
         wake: Makes the connection read on.
         held_bytes: What it has read of requests that have not begun.
-        reserved_bytes: The size of its next request, if it may read that whole.
+        next_bytes: The size of its next request; 0 if that waits for earlier ones, or for its
+            client to read.
+        is_reserved: Whether it may read that request whole.
         is_full: Whether it must stop reading.
+        is_overdue: Whether that request has waited so long that its client may have given up.
+        counted_bytes: How much it takes of the pool.
     """
 
-    __slots__ = ("held_bytes", "is_full", "reserved_bytes", "wake")
+    __slots__ = (
+        "counted_bytes",
+        "held_bytes",
+        "is_full",
+        "is_overdue",
+        "is_reserved",
+        "next_bytes",
+        "wake",
+    )
 
     def __init__(self, wake: Callback) -> None:
         self.wake = wake
-        self.held_bytes = self.reserved_bytes = 0
-        self.is_full = False
+        self.held_bytes = self.next_bytes = self.counted_bytes = 0
+        self.is_reserved = self.is_full = self.is_overdue = False
 
 
 class RequestPool:
     """The input of all Kafka connections of a node.
 
     Args:
-        buffer_bytes: The node's `limits.client_buffer_bytes`.
+        buffer_bytes: The node's `limits.client_buffer_bytes`. A quarter is left for replies, other
+            doors, and the first bytes of the requests that wait.
     """
 
     def __init__(self, clock: Clock, buffer_bytes: int) -> None:
         self._clock = clock
         self._crowded_bytes = buffer_bytes // 2
-        self._reserved_bytes_max = buffer_bytes // 4
-        self._held_bytes = self._reserved_bytes = 0
-        self._waiting: dict[Share, int] = {}  # The sizes of their requests, oldest first.
-        self._counted: dict[Share, int] = {}  # With what each must hold at the next look.
+        self._queued_bytes_max = buffer_bytes * 5 // 8
+        self._passing_bytes_max = buffer_bytes * 3 // 4
+        self._used_bytes = 0
+        self._waiting: dict[Share, int] = {}  # Since when, oldest first.
+        self._reserved: dict[Share, int] = {}  # With what each must hold at the next look.
+        self._latest: Share | None = None  # That has left the queue.
         self._is_looking = False
 
     def wanted_bytes(self, share: Share) -> int:
         """Return how much a connection may take from its socket in one read."""
-        if self._held_bytes <= self._crowded_bytes:
+        if self._used_bytes <= self._crowded_bytes:
             return CLIENT_READ_BYTES_MAX
-        return max(share.reserved_bytes - share.held_bytes, KAFKA_UNRESERVED_BYTES)
+        missing_bytes = share.next_bytes - share.held_bytes if share.is_reserved else 0
+        return max(missing_bytes, KAFKA_UNRESERVED_BYTES)
 
-    def note(self, share: Share, held_bytes: int, request_bytes: int) -> None:
+    def note(self, share: Share, held_bytes: int, next_bytes: int, *, may_pass: bool) -> None:
         """Record a connection's input, and decide whether it reads on.
 
         Args:
-            request_bytes: The size of its next request; 0 if that waits for earlier ones, or for
-                its client to read.
+            may_pass: Whether its next request need not wait behind the large batches.
         """
-        self._held_bytes += held_bytes - share.held_bytes
-        share.held_bytes = held_bytes
-        if not request_bytes:
-            self.release(share)
-        is_crowded = self._held_bytes > self._crowded_bytes
-        allowed_bytes = max(share.reserved_bytes, KAFKA_UNRESERVED_BYTES)
-        share.is_full = is_crowded and held_bytes >= allowed_bytes
-        if share.is_full and held_bytes < request_bytes:
-            self._waiting[share] = request_bytes
-            self._grant()
-        else:
+        share.held_bytes, share.next_bytes = held_bytes, next_bytes
+        if not next_bytes:
+            self._cancel(share)
+        self._count(share)
+        allowed_bytes = next_bytes if share.is_reserved else KAFKA_UNRESERVED_BYTES
+        share.is_full = self._used_bytes > self._crowded_bytes and held_bytes >= allowed_bytes
+        if not share.is_full or held_bytes >= next_bytes:
             self._waiting.pop(share, None)
+        elif may_pass and self._fits(share, self._passing_bytes_max):
+            self._reserve(share)
+        else:
+            self._waiting.setdefault(share, self._clock.now_ns())
+        self._serve_queue()
 
-    def release(self, share: Share) -> None:
-        """End a connection's reservation, if it has one."""
-        self._waiting.pop(share, None)
-        self._stop_counting(share)
-        share.reserved_bytes = 0
-        self._grant()
+    def take(self, share: Share) -> bool:
+        """End the reservation of a request that begins; return whether it is overdue."""
+        self._cancel(share)
+        is_overdue, share.is_overdue = share.is_overdue, False
+        return is_overdue
 
-    def _stop_counting(self, share: Share) -> None:
-        if self._counted.pop(share, None) is not None:
-            self._reserved_bytes -= share.reserved_bytes
+    def _cancel(self, share: Share) -> None:
+        self._reserved.pop(share, None)
+        share.is_reserved = False
+        if share is self._latest:
+            self._latest = None
 
-    def _grant(self) -> None:
+    def _count(self, share: Share) -> None:
+        size_bytes = max(share.held_bytes, share.next_bytes if share in self._reserved else 0)
+        self._used_bytes += size_bytes - share.counted_bytes
+        share.counted_bytes = size_bytes
+
+    def _fits(self, share: Share, bytes_max: int) -> bool:
+        return self._used_bytes + share.next_bytes - share.held_bytes <= bytes_max
+
+    def _serve_queue(self) -> None:
+        """Reserve what fits, and always one request, since all others may be unfinished too."""
         while self._waiting:
-            share, size_bytes = next(iter(self._waiting.items()))
-            if self._counted and self._reserved_bytes + size_bytes > self._reserved_bytes_max:
+            share = next(iter(self._waiting))
+            if self._latest in self._reserved and not self._fits(share, self._queued_bytes_max):
                 return
-            del self._waiting[share]
-            self._counted[share] = 0
-            self._reserved_bytes += size_bytes
-            share.reserved_bytes, share.is_full = size_bytes, False
+            self._latest = share
+            self._reserve(share)
             share.wake()
-            self._look_later()
+
+    def _reserve(self, share: Share) -> None:
+        if (since_ns := self._waiting.pop(share, None)) is not None:
+            share.is_overdue = (
+                self._clock.now_ns() - since_ns >= ADMISSION_OVERDUE_MS * NS_PER_MS
+            )
+        share.is_reserved, share.is_full = True, False
+        self._reserved[share] = 0
+        self._count(share)
+        self._look_later()
 
     def _look_later(self) -> None:
-        if self._counted and not self._is_looking:
+        if self._reserved and not self._is_looking:
             self._is_looking = True
             self._clock.set_timer(KAFKA_RESERVATION_LOOK_MS, self._look)
 
     def _look(self) -> None:
-        """Let others pass the clients that have stalled in a request. Those may still finish it."""
+        """Give others the room of clients that have stalled in a request. Those may still finish."""
         self._is_looking = False
-        for share, due_bytes in list(self._counted.items()):
-            if share.held_bytes < min(due_bytes, share.reserved_bytes):
-                self._stop_counting(share)
+        for share, due_bytes in list(self._reserved.items()):
+            if share.held_bytes < min(due_bytes, share.next_bytes):
+                del self._reserved[share]
+                self._count(share)
             else:
-                self._counted[share] = share.held_bytes + KAFKA_RESERVATION_PROGRESS_BYTES
-        self._grant()
+                self._reserved[share] = share.held_bytes + KAFKA_RESERVATION_PROGRESS_BYTES
+        self._serve_queue()
         self._look_later()

@@ -7,8 +7,8 @@
 
 A request starts when all earlier ones have ended; only Produce requests overlap. The protocol has
 no error for a frame that cannot be understood, so that closes the connection, as in Kafka.
-Under load, Produce waits for the door's admission; heartbeats, commits and the ends of
-transactions do not. A Produce is dropped if its client leaves meanwhile, unless it has acks=0.
+Under load, Produce waits for memory and for the door's admission; heartbeats, commits and the ends
+of transactions do not. A Produce is dropped if its client leaves meanwhile, unless it has acks=0.
 """
 
 import struct
@@ -27,6 +27,7 @@ from anel.doors.kit.session import PacedSession
 from anel.env import Address
 from anel.flow import Flow
 from anel.limits import (
+    ADMISSION_CREDIT_MAX,
     ADMISSION_UNIT_BYTES,
     KAFKA_BYTES_IN_FLIGHT_MAX,
     KAFKA_FRAME_BYTES_MAX,
@@ -159,9 +160,14 @@ class KafkaSession(PacedSession):
     def _advance(self) -> None:
         self._begin_requests()
         if self._input or self._share.held_bytes:
-            held_bytes = 0 if self.is_over else len(self._input)
-            is_due = held_bytes >= _SIZE.size and (self._is_posted or self._may_begin())
-            self._broker.pool.note(self._share, held_bytes, self._next_size() if is_due else 0)
+            self._tell_pool()
+
+    def _tell_pool(self) -> None:
+        held_bytes = 0 if self.is_over else len(self._input)
+        is_due = held_bytes >= _SIZE.size and (self._is_posted or self._may_begin())
+        size = self._next_size() if is_due else 0
+        may_pass = _cost(size) <= ADMISSION_CREDIT_MAX or not self._is_produce_next()
+        self._broker.pool.note(self._share, held_bytes, size, may_pass=may_pass)
 
     def _next_size(self) -> int:
         size: int = _SIZE.unpack_from(self._input)[0]
@@ -179,8 +185,8 @@ class KafkaSession(PacedSession):
                 return
             if len(self._input) < size or not self._is_admitted(size):
                 return
-            if self._share.reserved_bytes:
-                self._broker.pool.release(self._share)
+            if self._share.held_bytes:
+                self.sender.is_overdue |= self._broker.pool.take(self._share)
             if self._is_hung_up and not self._is_produce_next():
                 del self._input[:size]
                 self._has_skipped = True
