@@ -68,7 +68,7 @@ NOWHERE = {
     r"/(proc|sys)/\w*": f"use anel.system.processes or anel.system.resources, or {_ADD}",
     r"os\.(sched_\w+|sysconf)": "use anel.system.resources",
     r"os\.posix_fallocate": "use anel.system.files.allocate",
-    r"os\.fdatasync": "use os.fsync",
+    r"os\.fdatasync": "use anel.system.files.sync_data",
     r"os\.(posix_fadvise|pipe2|memfd_create|pidfd_open|eventfd|splice|O_TMPFILE|O_DIRECT)": _ADD,
     r"socket\.(SO_REUSE\w+|TCP_(KEEP\w+|USER_TIMEOUT|CORK|QUICKACK|INFO))": "use anel.system.sockets",
     r"select\.(poll|epoll)": "use anel.system.sockets.is_readable, or selectors",

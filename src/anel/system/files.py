@@ -69,10 +69,8 @@ def write_at(descriptor: int, data: bytes, offset: int, /) -> None:
         data, offset = data[size:], offset + size
 
 
-if sys.platform == "linux":
-    sync_data = os.fdatasync  # It skips the file's times, and so the file system's own journal.
-else:
-    sync_data = os.fsync
+# fdatasync skips the file's times, and so the file system's own journal.
+sync_data = os.fdatasync if IS_LINUX else os.fsync
 
 
 def open_uncached(path: StrPath) -> BinaryIO:

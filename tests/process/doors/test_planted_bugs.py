@@ -79,7 +79,7 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
     [
         ("resp.scripts.speculation.read", (b"INCR", b"a")),
         ("resp.execution.running.string_in", (b"MGET", b"a", b"b")),
-        ("resp.execution.running.one_command", (b"DEL", b"a")),
+        ("resp.execution.running.one_command", (b"STRLEN", b"a")),
         ("resp.execution.batching.one_command", (b"INCR", b"a")),
         ("resp.server.scan.head_of", (b"SCAN", b"0", b"COUNT", b"1000")),
     ],
