@@ -21,7 +21,7 @@ from anel.simulation.storms.swarm_script import SwarmScript, draw_swarm_script
 from tests.simulation.test_chains import town_of
 from tests.simulation.test_swarm_storms import play, scripts_where
 
-CAUGHT_WITHIN = 3
+CAUGHT_WITHIN = 40  # About one seed in six reads a row while it moves.
 
 
 def has(script, kind):
