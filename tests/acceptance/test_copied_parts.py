@@ -10,6 +10,7 @@ from anel.backup.taking import local as backup
 from anel.backup.targets.fetching import local_backup
 from anel.errors import CommandFailed
 from anel.limits import KIB
+from anel.storage.layout.formats import CURRENT_FORMAT
 from tests.acceptance.ring import Ring
 from tests.acceptance.samples import aws
 from tests.process.kit.waiting import wait_until
@@ -56,7 +57,7 @@ def test_a_twin_shares_the_file_and_keeps_it_when_its_parent_deletes_it(ring, bo
     ring.anel("branch", tmp_path / "twin")
     original = live_file(body, ring)
     assert file_with(body, tmp_path / "twin").samefile(original)
-    assert (tmp_path / "twin/node0/store/FORMAT").read_text().split()[-1] == "5"
+    assert int((tmp_path / "twin/node0/store/FORMAT").read_text().split()[-1]) == CURRENT_FORMAT
     ring.s3.delete_object(Bucket=BUCKET, Key=tmp_path.name)
     wait_until(lambda: not original.exists())
     with Ring(tmp_path / "twin", 1, has_roles=False) as twin, twin.clients() as clients:

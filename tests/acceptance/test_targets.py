@@ -163,9 +163,9 @@ def test_the_commands_refuse_a_running_ring_of_release_0_14(tmp_path):
     assert (files_in(target), files_in(new)) == (before, {})
 
 
-def test_the_twin_of_a_backup_with_paxos_rounds_switches_to_groups(tmp_path, release_0_14):
-    options = "--agreement", "rounds"
-    with Ring(tmp_path / "data", 3, *options, sources=release_0_14, has_roles=False) as ring:
+def test_the_twin_of_a_backup_with_paxos_rounds_switches_to_groups(tmp_path):
+    options, old = ("--agreement", "rounds"), sources(tmp_path, RELEASE_0_13)
+    with Ring(tmp_path / "data", 3, *options, sources=old, has_roles=False) as ring:
         with redis.Redis(*ring.clients().address("resp")) as door:
             door.incrby("count", 7)
         ring.anel("backup", "--to", tmp_path / "backup")

@@ -25,7 +25,7 @@ from anel.simulation.workloads.conditional_clients import COLLECTIONS, Workload
 from tests.simulation.seeds import seeds
 
 SEEDS = 3
-WITHIN = 15
+WITHIN = 80  # The rarest planted bug shows in about one seed of twenty.
 
 
 @pytest.fixture(autouse=True)
