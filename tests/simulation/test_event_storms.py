@@ -189,7 +189,7 @@ class Scenario(EventStorm):
 async def a_node_dies_while_it_sends(run):
     for machine in run.ring.machines:
         machine.sync_ms = 40
-    for number in range(12):
+    for number in range(28):
         run.sdk.start(partial(run.create, f"q{number}", [Try(timeout_ms=1_000)]))
         await run.sdk.sleep(15)
     run.ring.crash_all()

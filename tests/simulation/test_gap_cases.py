@@ -22,6 +22,7 @@ def sorted_set_with_two_gaps():
     ring.ask(0, f"ZADD {key} 0 first 50 middle 100 last")
     ring.ask(0, ["ZADD", key, *(word for score in gone for word in (score, score))])
     ring.ask(0, ["ZREM", key, *gone])
+    ring.world.run(500)  # A follower that is behind would pass its reads to the leader.
     for index in range(3):
         ring.ask(index, f"ZRANGE {key} 0 -1")
     return ring, key

@@ -10,6 +10,7 @@ import pytest
 
 from anel.limits import GROUP_LOG_MS
 from anel.node import healing_watch, validator
+from anel.node.healing import Healing
 from anel.node.health.verdict import State
 from anel.node.passed_node import PassedNode
 from anel.repair.purging import Phase
@@ -97,11 +98,16 @@ class Scenario(OutageStorm):
         self.world.run(3_000)
         self._cut_off(self.machines[3:])
         self._hold_up()
-        self.world.run(3_000)
-        for key in self.counters.keys:
-            self.counters.start(partial(self.counters.increment, self.machines[4], key))
-        self.until(lambda: len(self.node(0).membership.dead) == 2)
-        self._give_up()
+        here = [self.node(index) for index in range(3)]
+        with pytest.MonkeyPatch.context() as patch:
+            # A node that has not yet heard of both deaths, or of the stuck group, would heal.
+            patch.setattr(Healing, "_heal", lambda _: None)
+            self.world.run(3_000)
+            for key in self.counters.keys:
+                self.counters.start(partial(self.counters.increment, self.machines[4], key))
+            self.until(lambda: all(len(node.membership.dead) == 2 for node in here))
+            self._give_up()
+            self.until(lambda: all(node.group_watch.is_any_stuck() for node in here))
 
     def strand_two(self, patch):
         """Pass both of those nodes, and end the cut while they cannot take their marks back."""

@@ -97,5 +97,5 @@ def test_asking_the_bucket_before_reading_the_object_is_caught(monkeypatch):
         return structs.replace(await get(store, bucket, key), is_public=public == PUBLIC)
 
     monkeypatch.setattr(ObjectStore, "get", get_after_asking)
-    complaints = (each for seed in range(4) for each in PublicStorm(seed).run().complaints)
+    complaints = (each for seed in range(30) for each in PublicStorm(seed).run().complaints)
     assert any("was public" in each for each in complaints)
