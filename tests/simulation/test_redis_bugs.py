@@ -151,6 +151,7 @@ def retry_meets_a_slow_newcomer(ring):
 def command_queues_with_a_slow_transaction(ring):
     commit = ring.hold(0, Commit)
     ring.begin(0, *BOTH, settle_ms=20)
+    assert ring.world.run(100, lambda: commit.held)
     ring.hold(1, Commit)
     ring.begin(1, *BOTH, settle_ms=20)
     single = ring.begin(2, "INCR a", settle_ms=20)
