@@ -150,6 +150,9 @@ def test_cql_agrees_only_on_equal_data(node, side, fault, monkeypatch):
             with monkeypatch.context() as patch:
                 patch.setattr(cql_server, "REPLY_TIMEOUT_S", STALL_S)
                 patch.setattr(cql_server, "CONNECT_TIMEOUT_S", STALL_S)
+                patch.setattr(
+                    "cassandra.cluster.Session._default_timeout", STALL_S
+                )  # Of PREPARE.
                 has_agreed = verdict_of(*urls.values())
             breaker.release()
             if not has_agreed:
