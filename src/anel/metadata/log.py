@@ -7,8 +7,8 @@
                  behind      read and apply the missing entries, then build the entry again
                  no reply    retry until LOG_PROPOSE_MS, and at least once; then the outcome is unknown
                  suspended   past that time, append nothing, since the client may have gone on
-                 no entry    a change of schema or roles is needless or invalid in the local state:
-                             read the log, and judge it again if there were missing entries
+                 no entry    in the local state the change is invalid, or one of schema or roles is
+                             needless: read the log, and judge it again if entries were missing
     apply      pass entry n to the applier of its kind, only after n - 1; then store the position
     install    take a snapshot from another node, if this one is too far behind for entries
 
@@ -226,8 +226,8 @@ class RingLog:
             make: Builds the entry, given a stamp later than all earlier entries. It is called
                 again whenever other entries were decided first.
             done: Receives None once the entry is decided and applied here (but not yet synced).
-                If `make` builds no entry for the schema or the roles, that verdict is passed on
-                only once this node has all entries that were decided before this call.
+                If `make` refuses, or builds no entry for the schema or the roles, that verdict is
+                passed on only once this node has all entries that were decided before this call.
                 `LogUnavailable` and `NotReady` mean that nothing was done. After
                 `ChangeUnknown` the entry may still be decided.
             spare_bytes: By how much the entry may exceed its limit.
@@ -278,7 +278,7 @@ class RingLog:
             return
         if proposal.known != position.index:
             proposal.refusal = self._make(proposal, position)
-        if proposal.entry is None and proposal.kind not in _CLIENTS_KINDS:
+        if proposal.entry is None and not self._is_verdict_final(proposal):
             self._end(proposal, proposal.refusal)
             return
         if self._pauses.waited_ms(proposal.proposed_ns) > LOG_PROPOSE_MS:
@@ -300,6 +300,11 @@ class RingLog:
             log_program.append(position, proposal.data, snapshot),
             partial(self._appended, proposal),
         )
+
+    def _is_verdict_final(self, proposal: _Proposal) -> bool:
+        """Return whether nobody would ask again after a proposal that has no entry."""
+        is_refused = isinstance(proposal.refusal, RequestRefused) and not self._ring.has_left
+        return is_refused or proposal.kind in _CLIENTS_KINDS
 
     def _make(
         self, proposal: _Proposal, position: Position
