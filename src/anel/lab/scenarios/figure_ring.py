@@ -13,14 +13,13 @@ from random import Random
 
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.ring.partitioner import arc_end
 from anel.ring.preference_list import successor_index
 from anel.ring.ring_view import Location, Member, ring_view
-from anel.simulation.ring import COLUMN, Machine, SimulatedRing, suffix_of, table_of
+from anel.simulation.ring import COLUMN, PLAIN, Machine, SimulatedRing, suffix_of
 from anel.simulation.world import MS, Weather, World
 
 BITS = 5
@@ -85,13 +84,14 @@ class FigureRing(SimulatedRing):
         )
         self.start_all()
         world.run(START_MS)
+        self.create_plain_table()
         if first_copy:
             self._use_first_copy()
 
     def _use_first_copy(self) -> None:
         answers: list[AnelError | None] = []
         self.node(self.identifiers[0]).schema.alter_keyspace(
-            REDIS, first_copy=True, done=answers.append
+            PLAIN, first_copy=True, done=answers.append
         )
         assert self.world.run(WAIT_MS, lambda: bool(answers))
         assert answers == [None]
@@ -99,7 +99,7 @@ class FigureRing(SimulatedRing):
         def is_known() -> bool:
             nodes = [machine.node for machine in self.machines if machine.node is not None]
             return all(
-                (known := node.schema.keyspace(REDIS)) is not None and known.first_copy
+                (known := node.schema.keyspace(PLAIN)) is not None and known.first_copy
                 for node in nodes
             )
 
@@ -127,7 +127,7 @@ class FigureRing(SimulatedRing):
     def store_key(self, key: int) -> tuple[bytes, bytes]:
         """Return the partition prefix and the row suffix of a key in the store."""
         name = b"%d" % key
-        table = table_of(next(m.node for m in self.machines if m.node is not None))
+        table = self.plain_table(next(m.node for m in self.machines if m.node is not None))
         return mutation.prefix_of(table.id, token_of_identifier(key), name), suffix_of(name)
 
     def row_on(self, identifier: int, key: int) -> bytes:
@@ -190,7 +190,9 @@ class FigureRing(SimulatedRing):
         ]
         prefix, suffix = self.store_key(key)
         change = mutation.one_row(now, prefix, suffix, row.encode(entries))
-        node.coordinator.write(table_of(node), change, level, done, server_stamped=False)
+        node.coordinator.write(
+            self.plain_table(node), change, level, done, server_stamped=False
+        )
 
     def read(
         self,
@@ -203,7 +205,7 @@ class FigureRing(SimulatedRing):
         """Read a key's row through a node."""
         node = self.node(through)
         prefix, suffix = self.store_key(key)
-        node.coordinator.read_row(table_of(node), prefix + suffix, level, done)
+        node.coordinator.read_row(self.plain_table(node), prefix + suffix, level, done)
 
     def show(self, stored: bytes) -> str:
         """Format a row as its value or its columns, or as a dash if it is empty."""
