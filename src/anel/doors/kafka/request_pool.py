@@ -9,6 +9,8 @@ read. Large batches do so in the order of arrival, and leave some room in which 
 Source: Kafka's memory pool (KIP-72); docs/design/space.md#admission-control.
 """
 
+from dataclasses import dataclass
+
 from anel.doors.kit.admission import Clock
 from anel.env import Callback
 from anel.limits import (
@@ -21,6 +23,7 @@ from anel.limits import (
 )
 
 
+@dataclass(slots=True, eq=False)
 class Share:
     """What one connection has of the pool.
 
@@ -35,20 +38,13 @@ class Share:
         counted_bytes: How much it takes of the pool.
     """
 
-    __slots__ = (
-        "counted_bytes",
-        "held_bytes",
-        "is_full",
-        "is_overdue",
-        "is_reserved",
-        "next_bytes",
-        "wake",
-    )
-
-    def __init__(self, wake: Callback) -> None:
-        self.wake = wake
-        self.held_bytes = self.next_bytes = self.counted_bytes = 0
-        self.is_reserved = self.is_full = self.is_overdue = False
+    wake: Callback
+    held_bytes: int = 0
+    next_bytes: int = 0
+    counted_bytes: int = 0
+    is_reserved: bool = False
+    is_full: bool = False
+    is_overdue: bool = False
 
 
 class RequestPool:
@@ -143,7 +139,7 @@ class RequestPool:
             self._clock.set_timer(KAFKA_RESERVATION_LOOK_MS, self._look)
 
     def _look(self) -> None:
-        """Give others the room of clients that have stalled in a request. Those may still finish."""
+        """Free the room of clients that have stalled in a request, but let them finish it."""
         self._is_looking = False
         for share, due_bytes in list(self._reserved.items()):
             if share.held_bytes < min(due_bytes, share.next_bytes):

@@ -100,9 +100,8 @@ class KafkaSession(PacedSession):
             connection.has_client_left,
         )
         self._input = bytearray()
-        self._share = Share(
-            partial(connection.write, b"")
-        )  # The listener then checks `paused`.
+        # An empty write makes the listener check `paused`.
+        self._share = Share(partial(connection.write, b""))
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
         self._is_hung_up = False  # The client has closed the connection.
