@@ -150,9 +150,8 @@ def test_cql_agrees_only_on_equal_data(node, side, fault, monkeypatch):
             with monkeypatch.context() as patch:
                 patch.setattr(cql_server, "REPLY_TIMEOUT_S", STALL_S)
                 patch.setattr(cql_server, "CONNECT_TIMEOUT_S", STALL_S)
-                patch.setattr(
-                    "cassandra.cluster.Session._default_timeout", STALL_S
-                )  # Of PREPARE.
+                # The driver's default is the timeout of PREPARE.
+                patch.setattr("cassandra.cluster.Session._default_timeout", STALL_S)
                 has_agreed = verdict_of(*urls.values())
             breaker.release()
             if not has_agreed:

@@ -43,12 +43,15 @@ class Gate:
 
     def _wrap(self, name, method):
         def gated(*arguments, **named):
-            *rest, done = (*arguments, named.pop("done")) if "done" in named else arguments
+            if "done" in named:
+                arguments = (*arguments, named.pop("done"))
+            at = max(index for index, each in enumerate(arguments) if callable(each))
+            before, done, after = arguments[:at], arguments[at], arguments[at + 1 :]
 
             def answer(*result):
                 self.step(ANSWER, partial(done, *result))
 
-            self.step(name, partial(method, *rest, answer, **named))
+            self.step(name, partial(method, *before, answer, *after, **named))
 
         return gated
 

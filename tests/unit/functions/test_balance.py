@@ -19,6 +19,7 @@ from anel.simulation.world import World
 
 CALL_MS = 700
 SETTLE_MS = 8_000
+KEYS = "abcdefghijklmnopqrstuvwxyz"  # Enough for every shard to have records.
 
 
 class Handler:
@@ -84,7 +85,7 @@ class Shards:
         return [counts[index] for index in self.runners]
 
     def write(self, number):
-        for key in "abcdefghijkl":
+        for key in KEYS:
             item = {"k": {"S": key}, "n": {"N": str(number)}}
             self.sdk.succeed("PutItem", {"TableName": "items", "Item": item})
 
@@ -105,12 +106,12 @@ def records_seen_while_shards_move(monkeypatch):
 
 
 def test_later_nodes_get_their_share_and_each_record_is_handled_once_and_in_order(monkeypatch):
-    assert records_seen_while_shards_move(monkeypatch) == [list(range(16))] * 12
+    assert records_seen_while_shards_move(monkeypatch) == [list(range(16))] * len(KEYS)
 
 
 def test_a_handover_within_a_call_would_be_noticed(monkeypatch):
     monkeypatch.setattr(ShardPoller, "stop", ShardPoller.close)
-    assert records_seen_while_shards_move(monkeypatch) != [list(range(16))] * 12
+    assert records_seen_while_shards_move(monkeypatch) != [list(range(16))] * len(KEYS)
 
 
 def test_functions_of_one_shard_are_spread_and_then_nobody_asks(monkeypatch):

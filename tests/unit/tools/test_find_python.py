@@ -120,6 +120,7 @@ def test_a_python_of_another_version_is_named_and_not_taken(machine, distance):
 def test_make_completes_an_environment_that_was_interrupted_before_its_last_file(
     tmp_path: Path,
 ) -> None:
+    (tmp_path / "examples").symlink_to(SCRIPT.parents[1] / "examples")
     (tmp_path / "tools").mkdir()
     (tmp_path / "tools/find_python.sh").write_text(f"echo '{sys.executable}'\n")
     (tmp_path / ".venv/bin").mkdir(parents=True)
