@@ -1,4 +1,4 @@
-"""A node that has missed a change of the ring refuses no other change by its old view."""
+"""A node that has missed a change of the ring refuses no proposal by its old view."""
 
 from functools import partial
 
