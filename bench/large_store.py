@@ -12,6 +12,7 @@ The command fails if the memory grows by 20 MiB from the first size to the last,
 """
 
 import argparse
+import re
 import socket
 import struct
 import sys
@@ -179,8 +180,9 @@ def measure(folder: Path, rows: int) -> Result:
                     node, [head + key_of(random.randrange(rows)) for _ in range(PIPELINE)]
                 )
             time.sleep(max(0, began_s + READING_S * done / ROUNDS - time.monotonic()))
-            for _, name, used_ms in (line.split() for line in jobs if line.startswith("job ")):
-                jobs_ms[name] = max(jobs_ms.get(name, 0), float(used_ms))
+        # The node may be in the middle of a line.
+        for name, used_ms in re.findall(r"^job (\S+) (\S+)\n", jobs.read(), re.MULTILINE):
+            jobs_ms[name] = max(jobs_ms.get(name, 0), float(used_ms))
         return Result(len(list(folder.rglob("*.sst"))), peak_mib(node.pid), jobs_ms)
 
 
